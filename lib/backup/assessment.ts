@@ -49,7 +49,7 @@ export interface Omissions {
   readonly gaps: readonly Gap[];
   /** The paths of the journals that cannot be read, such as `__cluster/groups/3`. */
   readonly lostJournals: readonly string[];
-  /** Why the restore stops short of later changes that the cluster has, or may have, made. For people. */
+  /** A message for the operator that says why the restore lacks, or may lack, the cluster's latest changes. */
   readonly lostChanges?: string | undefined;
 }
 
@@ -59,7 +59,7 @@ export interface RecoveryPoint extends Pick<Point, "topics" | "unreadBytes"> {
   readonly lineage: Lineage;
   /** The number of the last incremental backup. */
   readonly increment: number;
-  /** All that was acknowledged before this wall-clock time comes back, except for `lacks`. */
+  /** A restore recovers all writes acknowledged before this wall-clock time, except for the data in `lacks`. */
   readonly takenMs: number;
   readonly lacks: Omissions;
   /** The result of verifying the base backup. */
@@ -97,7 +97,7 @@ export async function assess(
   }
 }
 
-/** Where a search begins. */
+/** The base backups in which to search for a recovery point. */
 interface Start {
   /** The IDs of the base backups to try: the last before the wanted point, and then the earlier ones. */
   readonly ids: readonly string[];
@@ -211,7 +211,7 @@ class Search {
   /** Returns whether the first incremental backup after a base backup has not expired. */
   async #hasIncrements(id: string): Promise<boolean> {
     const backup = await this.repository.backup(backupKey(id)).catch(ignoreLost);
-    // Keep searching: the incremental backups of an earlier base backup may bridge this lost base backup.
+    // This base backup is lost. Keep searching: an earlier one plus its incremental backups may have the same data.
     if (backup === undefined) return true;
     const chain = new Chain(this.repository, backup, this.#timeline.lineage);
     return await chain.read(chain.after + 1).then(() => true, ignoreLost) ?? false;
@@ -248,7 +248,7 @@ class Search {
       backup: { ...backup, url: this.#url },
       lineage: this.#timeline.lineage,
       increment: point.number,
-      // An idle cluster makes no incremental backups, so the point can be current long after it was taken.
+      // An idle cluster makes no incremental backups, so use the last time at which it reported them up to date.
       takenMs: isLatest && !lostChanges ? Math.max(takenMs, this.#expected?.currentMs ?? 0) : takenMs,
       topics,
       lacks: { ...omissionsOf(verified), gaps: point.gaps.filter(({ topic }) => names.has(topic)), lostChanges },

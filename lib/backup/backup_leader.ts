@@ -125,7 +125,7 @@ export interface BackupLeaderOptions extends Platform {
 export interface BackupParams {
   /** Whether to check first that the object store lists every object that is needed. */
   readonly checksObjects?: boolean;
-  /** Whether to give up what the volume has lost and cannot be healed. */
+  /** Whether to back up logs that have lost records beyond repair, instead of keeping their previous copies. */
   readonly acceptsLosses?: boolean;
 }
 
@@ -166,7 +166,7 @@ export class BackupLeader {
     return this.#fenced((held) => held.save(change(held.state)));
   }
 
-  /** Why objects that the cluster needs in other repositories are not protected. */
+  /** An error message for each failure to pin (protect from deletion) needed objects in another repository. */
   get pinProblems(): readonly string[] {
     return this.#ownership.pinProblems;
   }
@@ -302,7 +302,7 @@ export class BackupLeader {
     // Until the first backup at a new URL, the state describes the repository at the old URL.
     const configured = repositoryUrl(config, held.state);
     const url = configured === (held.state.url ?? configured) ? configured : null;
-    // Backups also expire here, since a full store lets no new backup succeed.
+    // Expire backups here too, not only after a new backup: in a full object store, no new backup can succeed.
     if (url !== null) await this.#expire(held, url);
     await this.#auditStubs(held);
     const file = findingsFile(disk, dataFolders[0]);
@@ -470,14 +470,14 @@ export class BackupLeader {
     }
   }
 
-  /** Returns the backups at `url`, and the backup that the next is compared with: the newest that can be read. */
+  /** Returns the backups at `url`. `previous` is the newest readable backup, on which the next upload builds. */
   async #findBackups(
     state: BackupState,
     url: string,
   ): Promise<{ backups: ListedBackup[]; previous?: FoundBackup | undefined }> {
     const { stores, logger } = this.options;
     const place = latestBackup(state);
-    // A repository that was copied to a new URL has the latest backup too.
+    // Look at `url` even if the backup was made elsewhere: an operator may have copied the repository to `url`.
     const latest = place && await stores.backup(url, place.key).catch(ignoreLost);
     if (latest !== undefined) return { backups: state.backups, previous: latest };
     if (place?.url === url) logger.error("the latest backup is lost", place);
@@ -496,7 +496,10 @@ export class BackupLeader {
     return { backups, previous: await stores.backup(place.url, place.key).catch(ignoreDiskError) ?? undefined };
   }
 
-  /** Notes which repositories the stubs need, and which stubs cannot be read. Resolves to the missing objects. */
+  /**
+   * Checks the volume's stubs (`.remote` files). Saves in the state which repositories they point to, and which stubs
+   * are unreadable. Resolves to the objects that stubs refer to but that are missing.
+   */
   async #auditStubs(held: FencedBackupState): Promise<string[]> {
     const { stores, dataFolders } = this.options;
     const readPaths = held.state.stubs.unreadable;

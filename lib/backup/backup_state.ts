@@ -16,14 +16,15 @@ import { type Backup, backupKey, backupSchema, summarySchema } from "./repositor
 const listedSchema = summarySchema.extend({
   /** When the backup was made. Absent if this cluster has only found it in the repository, as after a promotion. */
   madeMs: z.number().optional(),
-  /** When the next backup was made. */
+  /** When the next backup superseded this backup. Retention counts from this time. */
   replacedMs: z.number().default(0),
-  /** Whether this is the last backup with some data: the next lacks a topic, or records whose loss was accepted. */
+  /** Whether the next backup dropped a topic or accepted a loss of records, so this backup has their last copy. */
   isLastOfTopic: z.boolean().optional(),
   /** The number of the last incremental backup before this base backup. */
   after: z.int().optional(),
   /**
-   * Whether the incremental backups may have started over here, so that no earlier base backup can replace this one.
+   * Whether the sequence of incremental backups may have a break just before this base backup. If so, later incremental
+   * backups cannot be replayed onto an earlier base backup.
    */
   beginsChain: z.boolean().optional(),
 });
@@ -32,22 +33,22 @@ export type ListedBackup = z.infer<typeof listedSchema>;
 /** The location of a backup or a pin: the repository's URL, and the object's key. */
 const placeSchema = z.object({ url: z.string(), key: z.string() });
 
-/** The fields with defaults are new since version 0.1.0. */
+/** The content of `state.json`. The defaults are for files of version 0.1.0, which lacks those fields. */
 const stateSchema = z.object({
   /** The repository's name below `backup.url`. Random, since clusters may be configured with the same ID. */
   name: z.string(),
   /** The repository's URL at the latest backup. */
   url: z.string().optional(),
-  /** Oldest first. The cluster deletes no backup that it has not listed here or in `discarded`. */
+  /** The retained base backups, oldest first. The cluster deletes only backups listed here or in `discarded`. */
   backups: z.array(listedSchema),
-  /** The IDs of backups to delete: those that have expired, and one that is being written. */
+  /** The IDs of backups to delete. A backup being written is listed too, so that it is cleaned up after a crash. */
   discarded: z.array(z.string()),
   /** When the latest backup was last up to date; without one, when backups were turned on. Wall-clock ms. */
   currentMs: z.number(),
-  /** The digest of the snapshot that the latest backup equals. */
+  /** The content hash of the latest backup's snapshot. If a new snapshot has the same hash, nothing has changed. */
   digest: z.string().optional(),
   sweptMs: z.number(),
-  /** The keys of objects that were found missing or damaged, until a backup does without them. */
+  /** The keys of missing or damaged objects. A key is removed once a new backup no longer refers to it. */
   lost: z.array(z.string()),
   /** This cluster's pins in other repositories; see `pins.ts`. */
   pins: z.array(placeSchema.extend({ backup: backupSchema.optional() })),
@@ -63,9 +64,9 @@ const stateSchema = z.object({
   uptimeMs: z.number().default(0),
   /** The number of this cluster's timeline. It rises with each promotion or restore; see `repository/promotions.ts`. */
   timeline: z.int().default(0),
-  /** How that timeline began, unless it is the first. */
+  /** The promotion or restore that began `timeline`. Absent for timeline 0. */
   takeover: timelineSchema.optional(),
-  /** The timeline of the former owner, until the object store is known to have this site's promotion. */
+  /** The timeline of the site that this site took over from. Cleared once the object store records the promotion. */
   replacedTimeline: z.int().optional(),
   /** The cluster's former repository. Set until the new URL has been written into the heartbeat there. */
   leftUrl: z.string().optional(),
@@ -148,7 +149,7 @@ export function latestBackup({ url, backups, origin }: BackupState): BackupState
   return latest && url ? { url, key: backupKey(latest.id) } : origin;
 }
 
-/** Returns the keys of all backups but the latest, newest first. They stand in for what the latest has lost. */
+/** Returns the keys of all backups but the latest, newest first: the fallbacks if the latest has lost an object. */
 export function earlierKeys(backups: readonly ListedBackup[]): string[] {
   return backups.slice(0, -1).map(({ id }) => backupKey(id)).reverse();
 }
@@ -157,7 +158,7 @@ export function earlierKeys(backups: readonly ListedBackup[]): string[] {
  * Returns the repositories, besides its own at `url`, without which the cluster would lose records or its only backup.
  */
 export function neededRepositories(state: BackupState, url: string | null): string[] {
-  // A cluster that makes no backups does not need the backup that it has come from.
+  // With backups turned off (`url` is null), only the repositories that hold remote segments are needed.
   const latest = url === null ? undefined : latestBackup(state);
   return [...new Set([...state.stubs.urls, ...latest ? [latest.url] : []])].filter((other) => other !== url);
 }

@@ -35,7 +35,7 @@ export function findingsFile(disk: ReadOnlyDisk, dataFolder: string): JsonFile<G
 }
 
 export interface GcBasis {
-  /** The backups that must exist, whatever the object store lists. */
+  /** The IDs of the backups that the cluster retains. They are checked even if the object store does not list them. */
   readonly ids: readonly string[];
   /**
    * The timeline of the repository's owner. Backups of earlier timelines that are not in `ids` are *abandoned*: the

@@ -80,8 +80,8 @@ export interface NewGeneration {
 }
 
 /**
- * Begins a generation in a data folder that has the `__cluster` files of a backup, and that no broker serves. Durable
- * when it resolves. After a crash, start over from the backup's files: only the result knows which transactions commit.
+ * Durably begins a generation in a data folder that has a backup's `__cluster` files and no running broker. After a
+ * crash, start over from the backup's files: this erases the transaction states that tell which transactions commit.
  * @param repository the URL of the backup's repository
  * @throws {DiskError} @throws {CommandFailure} if the leader epochs are used up
  */
@@ -103,7 +103,7 @@ export async function beginGeneration(options: GenerationOptions, repository: st
   });
   await changeJournals(options, GROUP_SHARDS, (entries) => changesAfterRestore(entries, committing, nowMs));
 
-  // Raise each log's own epoch too. After an undelete, for example, it may be above the new `firstLeaderEpoch` already.
+  // `firstLeaderEpoch` alone is not enough: a log's epoch may be higher already, as after undeleting its topic.
   const skipped = (generation.number - parent.number) * EPOCHS_PER_GENERATION;
   const epochAfter = (epoch: number) => Math.max(generation.firstLeaderEpoch, epoch + skipped);
   return { detachment: { committing, nowMs, epochAfter, keepsProducers: true }, problem };
@@ -141,7 +141,7 @@ async function nextGeneration(
   const store = clusterId === undefined ? repository : folderOf(repository);
   const origin = parent.origin ?? clusterId ?? "unknown";
   const urls = [...new Set([store, ...parent.stores])];
-  // An ancestor's store may be gone, and credentials may reach no further than the repository.
+  // Ignore listing errors: an earlier cluster's store may be gone, or the credentials may cover only the repository.
   const listings = await Promise.all(urls.map((url) => stores.names(recordsUrl(url)).catch(ignoreDiskError)));
   const recorded = listings.flatMap((names) => names ?? []).flatMap((name) => {
     const parts = /^([\w-]+)\.(\d+)\.(\d+)$/.exec(name);

@@ -65,7 +65,7 @@ export class GoodCopy {
   /** Finds losses within one segment. @param found undefined if the segment has no readable file */
   lostBySegment(segment: BoundedSegment, found: ExaminedSegment | undefined): OffsetRange[] {
     const gaps = gapsOfSegment(segment, found?.records);
-    // A segment that has changed without compaction is damaged even if its CRCs match: they omit the leader epoch.
+    // Without compaction, any changed byte is damage, even with valid CRCs: a batch's CRC omits its leader epoch.
     const isAltered = found?.differs && gaps.length === 0 && this.image.cleaner === null;
     return this.#among(isAltered ? [rangeOf(segment)] : gaps);
   }

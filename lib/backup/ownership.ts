@@ -55,9 +55,9 @@ interface OwnershipOptions extends Platform {
   readonly clusterId: string;
 }
 
-/** Every method throws `DiskError`. */
+/** Checks that this data folder owns its repository, and starts a new one if not. Methods throw `DiskError`. */
 export class RepositoryOwnership {
-  /** Why objects that the cluster needs are not protected, as of the last {@link protect}. */
+  /** An error message for each pin (see `pins.ts`) that the last {@link protect} could not write. */
   pinProblems: readonly string[] = [];
   /** The time of the first heartbeat that this process saw in its former repository. A change shows a live writer. */
   #leftHeartbeatMs: number | undefined;
@@ -70,8 +70,8 @@ export class RepositoryOwnership {
   }
 
   /**
-   * Called when no state file can be read. If the data folder had a repository, it can no longer prove that it owns
-   * that repository, and begins a new one. The former repository is pinned, and still serves for healing.
+   * Called when no state file can be read. The data folder can then no longer prove that it owns its repository, and
+   * begins a new one. The former repository is kept from garbage collection, so logs can still be repaired from it.
    */
   async checkLostState(held: FencedBackupState): Promise<void> {
     const { disk, stores, logger } = this.options;
@@ -102,9 +102,7 @@ export class RepositoryOwnership {
     else if (held.state.inode !== inode) await this.#leave(held, inode);
   }
 
-  /**
-   * Leaves the repository if a cloned volume has changed it. Resolves to whether the repository is still this folder's.
-   */
+  /** Switches to a new repository if a cloned volume has written to the current one. Resolves to false if so. */
   async checkRepository(held: FencedBackupState): Promise<boolean> {
     const { stores, config } = this.options;
     const url = repositoryUrl(config, held.state);
@@ -116,7 +114,7 @@ export class RepositoryOwnership {
     const isForeignClaim = (name: string) => numberOf(name) > numberOf(claim) && name !== nextClaim;
     const isShared = (await stores.ids(url)).some(isForeignBackup) ||
       (await stores.names(url, "claims/")).some(isForeignClaim) || await this.#hasForeignIncrement(held.state, url);
-    // The foreign objects may come from a site that has just been promoted. Reading the history again throws then.
+    // The other writer may be a newly promoted site, not a clone. In that case `#history` throws `FencedError`.
     if (isShared) await this.#history(held.state, url);
     if (isShared) await this.#leave(held, inode);
     return !isShared;
@@ -230,7 +228,7 @@ export class RepositoryOwnership {
     await this.protect(held);
   }
 
-  /** Pins what the cluster needs of other repositories, and notes the failures in {@link pinProblems}. */
+  /** Writes pins, which keep other repositories from deleting data this cluster needs. Sets {@link pinProblems}. */
   async protect(held: FencedBackupState): Promise<void> {
     const { config, random } = this.options;
     const needed = neededRepositories(held.state, repositoryUrl(config, held.state));
@@ -259,7 +257,7 @@ export class RepositoryOwnership {
       return;
     }
     const heartbeat: Heartbeat = { ...last, writtenMs: clock.wallMs(), movedTo };
-    // Write no heartbeat into a deleted repository, which would recreate it.
+    // Skip the heartbeat if the former repository was deleted, because the write would recreate that repository.
     const isThere = (await stores.ids(leftUrl)).length > 0;
     if (isThere) await stores.putJson(leftUrl, promotionKey(owner.number, "heartbeat"), heartbeat);
     await held.save({ leftUrl: undefined });
@@ -284,7 +282,7 @@ export class RepositoryOwnership {
     await held.save({ uninformedUrl: undefined, leftUrl: url });
   }
 
-  /** Tells the old site to stop. A decision alone is not enough, because the old site polls only for requests. */
+  /** Writes a stop request for the old site, which polls only for requests and would not see the promotion record. */
   async #requestStop(url: string, { id, timeline }: Promotion): Promise<void> {
     const request: SwitchRequest = { id, step: "stop", lost: [], renewals: null };
     await this.options.stores.createJson(url, promotionKey(timeline, "request"), request);

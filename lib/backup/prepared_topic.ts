@@ -65,7 +65,7 @@ export function preparedFiles(disk: ReadOnlyDisk, folder: string, value: Prepara
   return preparedFile(disk, folder).replacements(value);
 }
 
-/** Returns the file that says that the topic with this ID was made from the copy in `folder`. */
+/** Returns `published-<topic id>.json`, which records that the topic was created from the import in `folder`. */
 export function publicationFile(disk: ReadOnlyDisk, folder: string, topicId: string): JsonFile<Publication> {
   return new JsonFile(disk, `${folder}/${PUBLISHED_PREFIX}${topicId}.json`, publication.parse, { isCompact: true });
 }
@@ -74,7 +74,7 @@ function preparedFile(disk: ReadOnlyDisk, folder: string): JsonFile<Preparation>
   return new JsonFile(disk, `${folder}/${PREPARED_NAME}`, preparation.parse, { isCompact: true, hasInt64: true });
 }
 
-/** Every method resolves when its change is durable, and throws `DiskError`. */
+/** An imported topic that awaits publication. Methods resolve when their change is durable, and throw `DiskError`. */
 export class PreparedTopic {
   private constructor(private readonly disk: Disk, private readonly folder: string, readonly content: Preparation) {}
 
@@ -100,7 +100,7 @@ export class PreparedTopic {
     });
   }
 
-  /** Lets an import that was interrupted distinguish its own topic from another topic of that name. */
+  /** Records the new topic's ID, so that a resumed import can tell its own topic from another of the same name. */
   recordPublication(topicId: string): Promise<void> {
     const { origin, logs, positions, isFinal } = this.content;
     const endOffsets = logs.map(({ logEndOffset }) => logEndOffset);

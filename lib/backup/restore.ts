@@ -58,7 +58,7 @@ export interface RestoreOptions {
    * fields of the backup state that make the cluster the owner.
    */
   takeOver?(source: RestoreSource): Promise<Partial<BackupState>>;
-  /** Whether the folder must make no backups in this store, whatever its settings. */
+  /** Whether this is a test restore. The restored cluster then never makes backups in the source's object store. */
   readonly isDrill?: boolean;
   /** Counts partitions. */
   readonly progress: SharedProgress;
@@ -132,7 +132,7 @@ export async function restoreCluster(options: RestoreOptions): Promise<RestoreRe
   };
 }
 
-/** Durably records what the folder depends on. Until its own first backup, the cluster heals from `source`. */
+/** Durably writes the backup state. Until its own first backup, the cluster repairs damaged logs from `source`. */
 async function writeBackupState(
   options: RestoreOptions,
   source: RestoreSource,

@@ -15,7 +15,7 @@ import type { LogEnd } from "./repository/promotions.ts";
 import { linkPrefix } from "./snapshots/snapshot_store.ts";
 import type { Stores } from "./store_work.ts";
 
-/** Every method throws `DiskError`. */
+/** A recovery point, opened for restoring its files. Every method throws `DiskError`. */
 export class RestoreSource {
   /** What was restored of each partition written so far, by `logKey`. */
   readonly ends: Record<string, LogEnd> = {};
@@ -55,7 +55,7 @@ export class RestoreSource {
     this.#tails = await stores.replay(backup, lineage, { last, topics, root, tailsFolder });
   }
 
-  /** Removes what {@link writeClusterFiles} has left beside `__cluster`, once all partitions are written. */
+  /** Removes the temporary segments that {@link writeClusterFiles} replayed. Call once all partitions are written. */
   async tidy(): Promise<void> {
     if (this.#tailsFolder !== "") await this.options.disk.remove(this.#tailsFolder, { recursive: true });
   }

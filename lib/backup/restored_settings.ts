@@ -53,7 +53,7 @@ export function parseGiven(settings: GivenSettings = []): TopicOverrides {
   return parsed;
 }
 
-/** The settings of one topic that comes back. They are final once {@link protect} has seen each partition. */
+/** The settings of a restored, cloned or undeleted topic. Final once {@link protect} has run for each partition. */
 export class RestoredSettings {
   /** The limits that are set to −1, with their former values. */
   readonly #lifted = new Map<Limit, string>();

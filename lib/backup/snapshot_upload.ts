@@ -58,9 +58,11 @@ export interface UploadedSnapshot {
   readonly clusterFolder: string;
   /** The IDs of the topics whose deletion is on record. */
   readonly deletedIds: readonly string[];
-  /** Whether the leaders have just tried to heal what the previous upload has found. */
+  /**
+   * Whether the partition leaders have just tried to repair the damage that the previous upload found in their logs.
+   */
   readonly followsHealing: boolean;
-  /** Whether a person has decided to give up what the volume has lost, and healing has been tried. */
+  /** Whether to upload logs even if they have lost records. Set only on an operator's request, after trying repair. */
   readonly acceptsLosses: boolean;
 }
 
@@ -69,7 +71,7 @@ export interface PreviousBackup {
   readonly repository: Repository;
   readonly backup: Backup;
   readonly isOwn: boolean;
-  /** The backups before, newest first. */
+  /** The object keys of the backups that are older than `backup`, newest first. */
   readonly earlierKeys: readonly string[];
 }
 
@@ -155,8 +157,9 @@ export class SnapshotUpload {
     const partitions = await mapLimited(partitionsOf(topics), PARTITIONS_AT_ONCE, async ({ topic, index }) => {
       const path = partitionPath(topic.topicId, index);
       const former = await this.#fromHistory((repository, backup) => readLog(repository, backup, path));
-      // Reuse the former nodes only if no tree on their path is lost. The cache may still serve a lost tree, but no
-      // verification has been able to reach the objects below that tree.
+      // Reuse the partition's previous upload only if all its parent trees (folder listings) are intact. A lost tree
+      // may still be readable from the cache, but verification cannot reach the objects below it, so they are
+      // unchecked.
       const isShared = former?.tree.hash === (await this.#sharedNode(path))?.hash;
       const place = { topic, index, path, former, shared: isShared ? former : undefined };
       const log = unchanged.has(`${topic.topicId}/${index}`) && place.shared || await this.#partition(
@@ -204,12 +207,12 @@ export class SnapshotUpload {
     });
   }
 
-  /** Stores a partition as the volume has it, or else as the previous backup has it. Notes what the result lacks. */
+  /** Uploads a partition, or keeps its previous copy if that is not possible. Records missing offsets in `#gaps`. */
   async #partition(place: Place, saved: SnapshotPartition | Gap["cause"]): Promise<StoredLog | undefined> {
     const named = { topic: place.topic.name, partition: place.index };
     const outcome = typeof saved === "string" ? saved : await this.#fromVolume(place, saved);
     const log = typeof outcome === "string" ? await this.#asBefore(place) : outcome;
-    // The partition may only have been moving, or may lack a file that its leader can heal.
+    // Report it for repair and a retry: it may only have been changing leaders, or lack a file that the backup has.
     if (outcome === "offline") this.#suspects.push({ ...named, offset: -1 });
     if (typeof outcome === "string") {
       this.#kept.add(place.path);
@@ -357,7 +360,7 @@ export class SnapshotUpload {
     return await upload.tree(basename(treePath), nodes);
   }
 
-  /** Returns a node of the previous backup, if that backup is in this repository and the way to the node is intact. */
+  /** Returns the previous backup's node at `path`, if it is in this repository, and it and its parents are intact. */
   async #sharedNode(path: string): Promise<TreeNode | undefined> {
     if (!this.#previous?.isOwn) return undefined;
     const { upload } = this.options;
@@ -368,7 +371,7 @@ export class SnapshotUpload {
     });
   }
 
-  /** Like {@link #fromPrevious}, but what that backup has lost is taken from the newest backup that still has it. */
+  /** Like {@link #fromPrevious}, but if an object is lost, retries `read` on the older backups, newest first. */
   #fromHistory<T>(read: (repository: Repository, backup: Backup) => Promise<T>): Promise<T | undefined> {
     return this.#fromPrevious(async (repository, latest) => {
       let reading = read(repository, latest);

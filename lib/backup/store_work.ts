@@ -58,7 +58,7 @@ import { auditStubs, findStubs, moveStubs, type StubAudit } from "./volume_stubs
 const TRIMMED_AT_ONCE = 4;
 const READ_BACK_AT_ONCE = 2;
 
-/** How stores are reached. */
+/** The client settings for object stores. */
 export interface StoreAccess {
   /** The environment variables that configure S3 access, named as for AWS's tools. */
   readonly environment: Readonly<Record<string, string>>;
@@ -72,15 +72,15 @@ interface Machine {
   readonly random: Random;
 }
 
-/** The copies from which a cluster is recovered. */
+/** How a restore or a standby reads backups. */
 interface Recovery {
   /** A standby's copies, which are read in place of the object store's objects. */
   readonly mirror?: Mirror | undefined;
-  /** Set if the object store is unavailable, and counts as empty. */
+  /** The error, if the object store is unavailable. The store is then treated as empty, and only `mirror` is read. */
   readonly outage?: StoreError | undefined;
 }
 
-/** What an upload builds on; see `PreviousBackup` and `BackupState`. */
+/** The earlier backups whose objects an upload may reuse. For the fields, see `PreviousBackup` and `BackupState`. */
 interface UploadBasis {
   readonly previous: FoundBackup | undefined;
   readonly earlierKeys?: readonly string[];
@@ -99,7 +99,7 @@ export interface StubSelection {
 /** The public methods of {@link StoreWork}, on whichever thread. */
 export type Stores = Omit<StoreWork, "repository">;
 
-/** Every method throws `StoreError`, or `DiskError` for the volume. */
+/** The backup operations on object stores. Methods throw `StoreError`, or `DiskError` if the volume fails. */
 export class StoreWork {
   readonly #stores = new Map<string, Promise<ObjectStore>>();
   readonly #repositories = new Map<string, Promise<Repository>>();
@@ -396,7 +396,7 @@ export class StoreWork {
     });
   }
 
-  /** Opens the repository of the cluster's latest backup. The cache forgets what only earlier backups have needed. */
+  /** Opens the latest backup's repository. If that backup has changed, evicts the cache entries not used recently. */
   async #openAt({ url, root }: FoundBackup): Promise<Repository> {
     const repository = await this.#open(url);
     if (root.hash !== this.#lastRoot) repository.age();

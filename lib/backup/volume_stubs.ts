@@ -21,9 +21,8 @@ export interface FoundStub {
   readonly stub: Stub | undefined;
 }
 
-/** The result of {@link auditStubs}. */
 export interface StubAudit {
-  /** The repositories that stubs lead to. */
+  /** The URLs of the backup repositories that the stubs point to. */
   readonly urls: string[];
   /** The paths of the stubs whose records cannot be read. */
   readonly unreadable: string[];

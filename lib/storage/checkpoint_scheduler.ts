@@ -14,10 +14,10 @@ const MIB = 1024 * 1024;
 export const SCAN_BUDGET_BYTES = 192 * MIB;
 /** A log with fewer bytes past its checkpoint gets no new checkpoint, because scanning them takes a single read. */
 const MIN_BYTES = 64 * 1024;
-/** Checkpoints that cover fewer new bytes are limited per round, or thousands of busy logs would write constantly. */
+/** Few logs per round get a checkpoint for fewer new bytes than this, or thousands of logs would write constantly. */
 const WORTHWHILE_BYTES = MIB;
 const RATIONED_PER_ROUND = 2;
-/** Encoding a checkpoint blocks the event loop. So after a checkpoint of 1 MiB, a busy log must first grow 16 MiB. */
+/** A busy log must grow by this many times its last checkpoint's size before the next: encoding blocks the thread. */
 const MIN_GAIN = 16;
 const AT_ONCE = 8;
 const ROUND_MS = 100;
@@ -25,7 +25,7 @@ const ROUND_MS = 100;
 const SLOW_MS = 1000;
 /** A log is quiet after this time without an append. Also the delay before a failed checkpoint is retried. */
 const QUIET_MS = 30_000;
-/** The cleanup after a takeover (`PartitionLog.tidy`) waits for this long a pause in takeovers, or `QUIET_MS`. */
+/** `PartitionLog.tidy` is delayed until no partition has been opened for this long, but by at most `QUIET_MS`. */
 const CALM_MS = 1000;
 
 /** The members of `PartitionLog` that the scheduler uses. They are documented there. */
@@ -113,8 +113,8 @@ export class CheckpointScheduler {
     }
     const due = quiet.slice(0, RATIONED_PER_ROUND);
     let ration = RATIONED_PER_ROUND;
-    // Logs with 1 MiB or more to scan may together keep a third of the budget. Otherwise thousands of small logs could
-    // use up the budget, and force a checkpoint on the large logs after each MiB.
+    // Skip the large logs (1 MiB or more to scan) while together they use under a third of the scan budget. Otherwise
+    // thousands of small logs could fill the budget, and force a checkpoint on each large log after every MiB.
     let largeBytes = busy.reduce((sum, { bytes }) => bytes >= WORTHWHILE_BYTES ? sum + bytes : sum, 0);
     for (const candidate of busy.sort((a, b) => b.bytes - a.bytes)) {
       const { bytes } = candidate;

@@ -73,7 +73,7 @@ export class CommitBarrier {
     released.then(() => this.#holds.delete(released), () => {});
   }
 
-  /** Runs `cut` at the window's start and resolves to its result. Null if the window has begun or exceeds a limit. */
+  /** Runs `cut` at `fromMs`. Returns null instead if the window has begun, lies too far ahead or is too long. */
   cutAt<T>({ fromMs, untilMs }: CutWindow, cut: () => T): Promise<T> | null {
     const leadMs = fromMs - this.clock.monotonicMs();
     const isPossible = leadMs >= 0 && leadMs <= MAX_LEAD_MS && untilMs - fromMs <= MAX_WINDOW_MS;

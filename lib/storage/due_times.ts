@@ -20,7 +20,7 @@ interface Unopened {
 
 interface DueTime {
   readonly config: LogConfig;
-  /** Wall-clock ms. */
+  /** When the task becomes due, in wall-clock ms. */
   readonly dueMs: number;
   /** When the files were read, in monotonic ms. */
   readonly readMs: number;

@@ -37,11 +37,11 @@ export const UNFINISHED_RESTORE = "unfinished restore";
 
 /** What snapshots and backups do with an entry of the cluster folder. */
 type BackupRule =
-  /** Nothing: the entry describes running processes or this volume, or a restore makes it anew. */
+  /** Not backed up: the entry describes running processes or this volume, or a restore recreates it. */
   | { readonly backup: "none" }
   /** The file is copied, and so is its `.copy`. */
   | { readonly backup: "file" }
-  /** The matching files of the folder are copied; by incremental backups only with `isInIncrements`. */
+  /** The files that match `files` are copied. Incremental backups copy them only if `isInIncrements` is true. */
   | { readonly backup: "folder"; readonly files: RegExp; readonly isInIncrements: boolean }
   /** The journal of each shard is taken from the shard's coordinator. */
   | { readonly backup: "journals" }
@@ -57,7 +57,7 @@ const CLUSTER_ENTRIES = {
   "tokens.json": { backup: "file" },
   "inherited.json": { backup: "generated" },
   "configs": { backup: "folder", files: /^[^.]/, isInIncrements: true },
-  // A restore drops the reservations of producer IDs, so incremental backups need not follow those.
+  // Not in incremental backups: a restored cluster uses a new range of producer IDs, and drops the reserved blocks.
   "producer_ids": { backup: "folder", files: /^[^.]/, isInIncrements: false },
   "secure": { backup: "folder", files: /^ca\.(pem|crt)$/, isInIncrements: true },
   // A witness records that a state file has existed. With the witness, a restored cluster also notices a lost file.

@@ -12,7 +12,7 @@ import { isInIncrements } from "../snapshots/cluster_files.ts";
 import { Chain } from "./chain.ts";
 import { type Changes, type Increment, type LogChange, logKey, type LogPosition } from "./increment.ts";
 
-/** Plain data, so that it can be sent between threads. */
+/** The cluster's state as of its last incremental backup. Plain data, so that it can be sent between threads. */
 export interface ChainEnd extends Pick<Increment, "origin" | "backupId" | "takenMs" | "gaps" | "number"> {
   /** The ID of the last incremental backup; null if none follows the base backup. */
   id: string | null;
@@ -29,7 +29,7 @@ export interface ChainEnd extends Pick<Increment, "origin" | "backupId" | "taken
 }
 
 export const EMPTY_LOG: LogPosition = { startOffset: 0, endOffset: 0, epoch: -1, sharesVersion: "" };
-/** Differs from every definition, version and hash, so that the next incremental backup always includes the item. */
+/** A placeholder that equals no real version, hash or topic definition, so the item is backed up again as changed. */
 export const UNKNOWN = "unknown";
 
 /** Computes the state after the base backup and all its incremental backups. @throws {StoreError} */

@@ -70,7 +70,7 @@ export interface LogPosition {
   readonly endOffset: number;
   /** The epoch of the leader that reported the offsets; −1 if they come from a base backup. */
   readonly epoch: number;
-  /** Changes with the share state; empty if there is none. */
+  /** A token that changes whenever the partition's share group state does; empty if there is no such state. */
   readonly sharesVersion: string;
 }
 
@@ -153,7 +153,7 @@ export class PartBuffer {
     this.#bytes.set(bytes, at + ENTRY_HEADER_BYTES);
   }
 
-  /** Returns the part, and begins the next. */
+  /** Returns the buffered entries as one part, and empties the buffer. */
   take(): Uint8Array {
     const part = new Uint8Array(this.#bytes.buffer.transfer(this.length));
     this.#bytes = new Uint8Array(0);

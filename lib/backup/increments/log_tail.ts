@@ -59,7 +59,8 @@ export class LogTail {
     this.#epoch = Math.max(this.#epoch, epoch);
     this.#startOffset = Math.max(this.#startOffset, startOffset);
     if (startOffset <= this.endOffset) return;
-    // Records were deleted before they were uploaded, and with them perhaps the markers of the open transactions.
+    // The log start offset has passed the backed-up end (say 120 against 100), so restart the log there. Drop the
+    // producer state too: the deleted records may have included the markers that ended its open transactions.
     this.endOffset = startOffset;
     this.#producers = new ProducerState();
     this.#segments = [];

@@ -94,7 +94,7 @@ interface LogEnd {
   readonly isUnreadable: boolean;
 }
 
-/** How far a replay would bring each log. */
+/** Tracks the offsets that each partition would have after replaying the incremental backups seen so far. */
 class LogEnds {
   readonly #logs = new Map<string, LogEnd>();
 

@@ -6,7 +6,7 @@ import { isStubName } from "../../storage/remote/stub.ts";
 import type { SharedProgress } from "./progress.ts";
 import { locationOf, type Repository, type TreeNode } from "./repository.ts";
 
-/** Methods throw `StoreError` if the object store is unavailable. */
+/** Collects the byte ranges (extents) in use. Methods throw `StoreError` if the object store is unavailable. */
 export class Inventory {
   readonly extents: Extent[] = [];
   /** The keys of damaged pins and of lost backups, trees and stubs. If there are any, more extents may be in use. */

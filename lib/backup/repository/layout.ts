@@ -33,7 +33,7 @@ export const gapSchema = z.object({
   topic: z.string(),
   partition: z.int(),
   firstOffset: z.int(),
-  /** Exclusive. Null if nobody knows where the partition ended. */
+  /** The first offset after the missing records. Null if the partition's log end offset is unknown. */
   endOffset: z.int().nullable(),
   /**
    * Why the records are missing:
@@ -131,7 +131,7 @@ export function assumedRecords(endOffset: number, takenMs: number): CheckedRecor
   return { endOffset, gaps: [], maxTimestamp: takenMs, isAssumed: true };
 }
 
-/** Returns the offsets that a segment lacks. Without `records`, the segment has no file or an empty one. */
+/** Returns the offsets that a segment lacks. Omit `records` if its file is missing or empty: it then lacks all. */
 export function gapsOfSegment({ baseOffset, endOffset }: BoundedSegment, records?: CheckedRecords): OffsetRange[] {
   const rest = { firstOffset: records?.endOffset ?? baseOffset, endOffset };
   return intersection([...records?.gaps ?? [], rest], { firstOffset: baseOffset, endOffset });

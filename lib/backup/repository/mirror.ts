@@ -24,13 +24,13 @@ import { exists } from "../../volume/disk/exists.ts";
 /** The deadline for one file. */
 const TIMEOUT_MS = 600_000;
 
-/** Methods throw `DiskError`. */
+/** A standby's local copy of a backup repository. Methods throw `DiskError`. */
 export class Mirror {
   /** The mirror's folder as an object store. Used for everything but the segments. */
   readonly objects: ObjectStore;
   readonly #disk: Disk;
 
-  /** @param isFinal whether no standby changes the folder any more */
+  /** @param isFinal whether the standby has stopped writing to `folder`, so that its segments cannot grow any more */
   constructor(
     { disk, clock }: { disk: Disk; clock: Clock },
     readonly folder: string,

@@ -44,7 +44,7 @@ const logEndSchema = z.object({
   endOffset: z.int(),
   /** The transactions that were open, and that the new site has aborted. */
   aborted: z.array(z.object({ producerId: z.int(), firstOffset: z.int() })),
-  /** The offsets that the object store had lost. */
+  /** The offset ranges that could not be restored, because their objects were missing or damaged. */
   lost: z.array(z.object({ firstOffset: z.int(), endOffset: z.int() })).optional(),
 });
 /** What a restore has kept of a partition. */
@@ -61,7 +61,7 @@ export const promotionSchema = branchSchema.extend({
   takenMs: z.number(),
   /** Whether the new site has everything that the old site ever acknowledged. */
   isLossless: z.boolean(),
-  /** What the new site has of each partition, by `<topic id>/<partition>`. */
+  /** The end offset, aborted transactions and lost offsets of each restored log, by `<topic id>/<partition>`. */
   logs: z.record(z.string(), logEndSchema),
   /**
    * The schema IDs that the new site has, by context, as inclusive ranges: IDs 1, 2, 3 and 7 are `[[1, 3], [7, 7]]`.
@@ -95,7 +95,7 @@ const requestSchema = z.object({
 const answerSchema = z.object({
   id: z.string(),
   step: stepSchema,
-  /** The incremental backup that has all that the old site has acknowledged, except for what `problem` names. */
+  /** The number of the incremental backup that covers all acknowledged writes, unless `problem` is set. */
   increment: z.int().optional(),
   problem: z.string().optional(),
 });
@@ -105,7 +105,7 @@ const heartbeatSchema = z.object({
   /** In wall-clock ms. */
   writtenMs: z.number(),
   isStopped: z.boolean(),
-  /** The repository in which the cluster, or a copy of its data folder, has continued. */
+  /** The URL of the new repository, if the cluster (or a copy of its data folder) now makes its backups elsewhere. */
   movedTo: z.string().optional(),
   /**
    * The latest base backup and the last incremental backup. Together they hold all that was acknowledged before

@@ -84,7 +84,7 @@ export const BACKUP_FORMAT = 1;
 export const backupSchema = summarySchema.extend({
   formatVersion: z.int(),
   root: nodeSchema,
-  /** Version 0.1.0 had no incremental backups. */
+  /** This backup's position among the incremental backups. Absent in version 0.1.0, which had none. */
   chain: chainPlaceSchema.optional(),
   /** The URLs of the repositories that the cluster has come from, oldest first. Version 0.1.0 did not record them. */
   ancestors: z.array(z.string()).optional(),
@@ -106,7 +106,7 @@ export function timeOfBackup(id: string): number {
   return Date.parse(`${year}-${month}-${day}T${hour}:${minute}:${second}Z`) || 0;
 }
 
-/** Returns 132 bits of SHA-256. A CRC would not do: many small files end with their own CRC. */
+/** Returns 132 bits of SHA-256. A CRC would not do: files that end with their own CRC can all have the same CRC. */
 export function hashOf(bytes: Uint8Array): string {
   return createHash("sha256").update(bytes).digest("base64url").slice(0, 22);
 }
@@ -239,7 +239,7 @@ export class Repository {
   }
 }
 
-/** Equal for nodes that have the same content in the same place. */
+/** Returns a key made of a node's content hash, and the object and position at which that content begins. */
 export function locationOf({ hash, extents }: TreeNode): string {
   return `${hash} ${extents[0]?.key} ${extents[0]?.position}`;
 }

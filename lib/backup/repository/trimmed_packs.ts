@@ -12,7 +12,7 @@ import { type Extent, matchesExtent } from "../../storage/remote/extent.ts";
 import { type ByteRange, isLost, type ObjectStore, StoreError } from "../../storage/remote/object_store.ts";
 import { PACK_BYTES } from "./object_writer.ts";
 
-/** What is to stay of a pack. */
+/** The byte ranges of a pack that trimming must keep. */
 export interface PackUse {
   readonly key: string;
   /** The extents in use. Their checksums are verified before and after the trim. */

@@ -38,7 +38,7 @@ export interface UploadOptions {
   readonly random: Random;
   /** Counts the bytes of the segments. */
   readonly progress: SharedProgress;
-  /** The keys of objects that are missing or damaged. What the volume still has of them is uploaded again. */
+  /** The keys of missing or damaged objects. Their content is uploaded again if it is still on the volume. */
   readonly lost: ReadonlySet<string>;
   /** The extents that failed uploads have already stored, for reuse. By the path of the segment's stub in the tree. */
   readonly unfinished: Map<string, Extent[]>;

@@ -145,7 +145,7 @@ export class Verifier {
     const partition = partitionPath(topic.topicId, index);
     const reading = readLog(this.repository, backup, partition);
     const log = await this.#noting(folder, reading.then((log) => log ?? null));
-    // The partition was offline before its first backup.
+    // Nothing to verify: the partition was offline, and no earlier backup had a copy of it.
     if (log === null) return [];
     if (log === undefined) {
       const range = rangeIn(offsets, topic.topicId, index) ?? { firstOffset: 0, endOffset: null };

@@ -39,7 +39,7 @@ const inheritanceSchema = z.object({
   repository: z.string().optional(),
   /** Whether the restore was a drill. A drill makes no backups in the object store that it was restored from. */
   isDrill: z.boolean().optional(),
-  /** Whether a standby's copies have stood in for an object store that was not mounted. */
+  /** Whether the `file:` object store was unmounted during the restore, which used a standby's local copy instead. */
   wasStoreAway: z.boolean().optional(),
 });
 type Inheritance = z.infer<typeof inheritanceSchema>;
@@ -60,7 +60,7 @@ export function inheritanceFiles(disk: ReadOnlyDisk, settings: SavedSettings): R
 }
 
 /**
- * Completes the file that a restore has downloaded, or notes its absence. Durable when it resolves.
+ * Durably adds `origin` to the restored `inherited.json`. If the backup had no such file, `settings` becomes null.
  * @param changed settings to inherit in place of the saved settings
  * @throws {DiskError}
  */
@@ -109,8 +109,8 @@ export async function inheritAsController(setup: Setup): Promise<BrokerConfig> {
 }
 
 /**
- * Returns a broker's settings with the inherited ones.
- * @throws {Error} that names all that is missing, if the broker would be less safe than the lost one
+ * Returns a broker's settings, merged with those inherited from the backup.
+ * @throws {Error} listing each secret, security setting or mount that the backed-up cluster had and this broker lacks
  * @throws {DiskError}
  */
 export async function inheritAsBroker(setup: Setup): Promise<BrokerConfig> {

@@ -80,7 +80,7 @@ export type SavedSettings = z.infer<typeof savedSettingsSchema>;
 /** Static settings in wire format, by name. */
 export type GivenTexts = ReadonlyMap<string, string>;
 
-/** What only the command line knows about a broker's settings. */
+/** Where a broker's settings came from. The command-line code supplies this, since `BrokerConfig` does not keep it. */
 interface Origin {
   /** Default: the static settings of the configuration. */
   readonly given?: GivenTexts;
@@ -110,7 +110,7 @@ export function withOwnDynamicSettings(saved: SavedSettings, config: BrokerConfi
   return own.length === 0 ? saved : { ...saved, values: { ...saved.values, ...Object.fromEntries(own) }, nodeId };
 }
 
-/** Returns the saved values that are neither given nor waived. */
+/** Returns the saved settings to inherit: those the operator has neither set nor listed in {@link WAIVER_SETTING}. */
 export function inheritedValues({ values }: SavedSettings, given: GivenTexts): [name: string, text: string][] {
   // A changed synonym overrides a saved setting: a new log.retention.hours replaces the saved log.retention.ms. An
   // unchanged log.retention.hours does not, since log.retention.ms took precedence in the lost cluster too.
@@ -169,7 +169,7 @@ export function definitionOf(name: string): Setting | undefined {
 }
 
 function isSaved(name: string, text: string): boolean {
-  // An address belongs to one process, but a port that was turned off must stay off.
+  // A listen address is specific to one process, so save only "none": a disabled port must stay off after a restore.
   if (name === "console.listen" || name === "registry.listen") return text === "none";
   return !LOCAL.has(name) && definitionOf(name)?.effect !== "accepted";
 }

@@ -48,13 +48,13 @@ export type Snapshot = z.infer<typeof snapshotSchema>;
 export interface SavedPartition {
   readonly topicId: string;
   readonly index: number;
-  /** The id of its data folder; null for the home folder. */
+  /** The ID of the partition's data folder; null for the first data folder, which holds `__cluster`. */
   readonly folder: string | null;
   readonly image: LogImage;
 }
 
 export interface SnapshotPartition extends SavedPartition {
-  /** The path of each file of the image is this, followed by the file's name. */
+  /** Prepend this to a file name in `image` to get the path of the snapshot's hard link to that file. */
   readonly prefix: string;
 }
 
@@ -68,15 +68,15 @@ export interface SnapshotStoreOptions {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly dataFolder: string;
-  /** Undefined for a tool that uses only the home folder. */
+  /** All data folders. Undefined for a tool that uses only the first, which holds `__cluster`. */
   readonly folders: DataFolders | undefined;
 }
 
-/** Every asynchronous method throws `DiskError`. Changes are durable when they resolve. */
+/** Writes, lists and removes snapshots. Asynchronous methods throw `DiskError`, and resolve once durable. */
 export class SnapshotStore {
   constructor(private readonly options: SnapshotStoreOptions) {}
 
-  /** Returns the path of a snapshot in a data folder, by default the home folder. */
+  /** Returns the path of a snapshot in a data folder, by default the first. */
   folderOf(id: string, dataFolder = this.options.dataFolder): string {
     return `${dataFolder}/${SNAPSHOTS_FOLDER}/${id}`;
   }
@@ -183,8 +183,8 @@ export class SnapshotStore {
       for (const id of await this.#idsIn(path)) {
         const found = await disk.stat(this.folderOf(id, path)).catch(ignoreGone);
         if (!found || clock.wallMs() - found.modifiedMs < MAX_UNFINISHED_MS) continue;
-        // This throws if the home folder is not mounted. Every snapshot would otherwise seem unfinished, and be
-        // removed.
+        // Throws if the first data folder, which holds every `snapshot.json`, is not mounted. All snapshots would
+        // otherwise seem unfinished, and be removed.
         await disk.refresh(`${dataFolder}/${SNAPSHOTS_FOLDER}`);
         if ((await this.#file(id).read()).kind === "missing") await this.remove(id);
       }
@@ -221,7 +221,7 @@ export function isSnapshotId(text: string): boolean {
   return /^\d{8}-\d{6}-[0-9a-f]{6}$/.test(text);
 }
 
-/** See {@link SnapshotPartition.prefix}. */
+/** Returns the path prefix shared by the hard links to one partition's files. */
 export function linkPrefix(linksFolder: string, { topicId, index }: Pick<SavedPartition, "topicId" | "index">): string {
   return `${linksFolder}/${topicId}-${index}.`;
 }

@@ -134,7 +134,7 @@ export class MirrorUpdate {
     const blocks = blocksOf(extents);
     const partial = `${prefix}.partial`;
     const path = `${folder}/${partial}`;
-    // Never write in place once a version is sealed: the cluster of a drill may have a hard link to that file.
+    // Reuse no file if the segment has a `.sealed` version: a test restore may share that inode through a hard link.
     const growing = versions.some((one) => one.endsWith(".sealed")) ? [] : versions.filter((one) => one !== partial);
     const former = versions.includes(partial) ? undefined : growing.at(0);
     if (former !== undefined) await mirror.link(former, path);

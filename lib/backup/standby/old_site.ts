@@ -47,12 +47,12 @@ export interface Divergence {
 /** Called for each batch that only the old site has. The batch's bytes are valid only during the call. */
 export type DivergedVisitor = (partition: OldPartition, batch: Uint8Array, isUncommitted: boolean) => void;
 
-/** Methods throw `DiskError`, `KafkaError` or `DamagedFileError`. */
+/** Finds the data that only the old site has. Methods throw `DiskError`, `KafkaError` or `DamagedFileError`. */
 export class OldSite {
   private constructor(
     private readonly volume: StandbyVolume,
     readonly url: string,
-    /** What of this site's records and schemas a restore would bring back. */
+    /** The part of this site's records and schemas that the new site has kept, and that the backups can restore. */
     readonly kept: Kept,
     private readonly folders: DataFolders,
   ) {}
@@ -158,8 +158,8 @@ async function findKept(
     (state.replacedTimeline === undefined && owner.lineage.some(({ timeline }) => timeline === state.timeline));
   const later = owner.lineage.filter(({ timeline }) => timeline > (state.replacedTimeline ?? state.timeline));
   const decisions = await Array.fromAsync(later, ({ timeline }) => stores.switchObject(url, timeline, "done"));
-  // Find the promotion that kept the least. A later restore may have gone back further than the first, even to before
-  // this site's own promotion.
+  // Of the promotions and restores since, find the one that went back furthest in time, and so kept the least of this
+  // site's data. It need not be the first, and may have gone back to before this site's own promotion.
   const promotions = [...decisions, ...isAncestor ? [] : [own]].map((one) => one?.id === undefined ? undefined : one);
   const first = promotions.reduce((a, b) => a && b && (b.increment < a.increment || b.takenMs < a.takenMs ? b : a));
   const isReached = first && typeof best !== "string" && (best.increment >= first.increment);

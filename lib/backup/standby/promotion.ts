@@ -62,7 +62,7 @@ export interface PromotionOptions
   readonly verifies?: boolean | undefined;
   /** How long to wait for the old site to respond. */
   readonly waitMs: number;
-  /** The questions that a person has answered in advance. */
+  /** The confirmation prompts to skip, because the operator has agreed in advance. */
   readonly confirmed?: "all" | "all but stopping a site" | undefined;
   /** Asks a person, and returns the answer. */
   confirm(question: string): boolean;
@@ -90,7 +90,7 @@ export async function restore(options: PromotionOptions, store: string): Promise
   if (await exists(disk, file.path)) throw new CommandFailure(`${dataFolder} belongs to a standby; use kaas promote`);
   await requireEmpty(options);
   const url = await findBackups(new StoreWork(options, options.access), store, options.id);
-  // A cluster cannot take over a repository that was renamed, so restore a separate cluster.
+  // Taking over needs the original name, `<cluster id>.<suffix>`. If renamed, restore without becoming the owner.
   if (!isRepositoryName(basename(url))) return await restoreApart(options, { url }, { dataFolder, isDrill: false });
   return await promote(options, { url, isRestore: true });
 }
@@ -150,8 +150,8 @@ export async function promote(options: PromotionOptions, first?: StandbyState): 
 }
 
 /**
- * Calls an unfinished promotion off at both sites. If it has been decided already, finishes it, and resolves to its
- * report.
+ * Cancels an unfinished promotion at both sites. If the object store already records it as successful, finishes it
+ * instead, and resolves to its report.
  * @throws {CommandFailure} @throws {DiskError}
  */
 export async function cancelPromotion(volume: StandbyVolume): Promise<PromotionReport | undefined> {
@@ -171,10 +171,10 @@ class Question extends Error {
   }
 }
 
-/** An old site that was taken for lost has answered. */
+/** The old site answered after it was presumed dead. The promotion then starts over. */
 class LateAnswer extends Error {}
 
-/** The repository, and a standby's copies of it. */
+/** Where a promotion reads backups from: the object store, and the standby's local copy (its mirror). */
 class Sources {
   private constructor(
     private readonly options: PromotionOptions,
@@ -211,8 +211,8 @@ class Sources {
 
   async assess(given: Partial<AssessmentQuery> = {}): Promise<Assessment> {
     const { options: { id, timeMs, acceptsLosses, verifies, progress }, state: { url, lost }, outage } = this;
-    // Accepting losses requires reading everything, because consumers can skip only the gaps that the restore knows of.
-    // A standby is exempt: it has already read all but the tiered records.
+    // If data loss is accepted, verify every byte: consumers can skip damaged offsets only if the restore found them. A
+    // standby (`lost` is set) needs only a sample, since it has already read all but the tiered records.
     const readBytes = verifies || (acceptsLosses && lost === undefined) ? Infinity : SAMPLE_BYTES;
     const scope = {
       readBytes,
@@ -262,9 +262,9 @@ class PromotedFolder {
   }
 
   /**
-   * Ends the folder's last attempt: cancels it, or else finishes it and resolves to its report.
-   * @param isLast whether no new attempt follows @param isForced whether to finish although the object store cannot be
-   * asked
+   * Cancels the last promotion attempt. If that attempt has succeeded already, finishes it and resolves to its report.
+   * @param isLast whether no new attempt follows
+   * @param isForced whether to finish even if the object store is unavailable, so that the outcome is unknown
    */
   async settle({ isLast = false, isForced = false, mustReachStore = false }): Promise<PromotionReport | undefined> {
     const { volume, state: { attempt, isRestore } } = this;
@@ -395,7 +395,7 @@ class Promoter {
       }
     }
     if (isAlive) {
-      // Verify all downloads now: while the old site serves, that adds no downtime, and it can replace damaged objects.
+      // Verify the segments to download before the old site stops: no downtime yet, and it can re-upload damaged ones.
       if (typeof found.best !== "string" && found.best.unreadBytes > 0) {
         found = await sources.assess({ readDownloadBytes: Infinity });
       }
@@ -424,7 +424,7 @@ class Promoter {
     if (isAlive) {
       const { increment = 0, problem } = await ask("stop");
       const expected = { backupId: "", increment, currentMs: 0 };
-      // Clients are waiting now, so do not verify all incremental backups here. The replay does that anyway.
+      // Neither site serves clients now, so save time: leave verifying the incremental backups to their replay.
       if (isLatest) found = await sources.assess({ expected, verified: point.verified, readsIncrements: false });
       point = requirePoint(found, acceptsLosses);
       isLossless = isLatest && problem === undefined && isComplete(point) && point.increment >= increment;

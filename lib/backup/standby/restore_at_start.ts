@@ -23,7 +23,7 @@ type DataFolder = Pick<PromotionOptions, "disk" | "clock" | "dataFolder">;
 const POLL = { intervalMs: 500 };
 /** A controller that checked for the restore marker just before its creation shows up on the volume in this time. */
 const CONTROLLER_START_MS = 2000;
-/** Assumed for a controller whose lease cannot be read. */
+/** The session timeout to assume for a controller whose lease file cannot be read. */
 const SESSION_MS = 10_000;
 
 /**

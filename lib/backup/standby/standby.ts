@@ -112,7 +112,7 @@ export class Standby {
     return true;
   }
 
-  /** Cleans up after a promotion of this folder that was cancelled, or lost to another site. Otherwise throws. */
+  /** Cleans up after this folder's promotion was cancelled or another site won. Throws on any other or no outcome. */
   async #resume({ id, number }: NonNullable<StandbyState["attempt"]>): Promise<void> {
     const decision = number === undefined ? undefined : await this.repository.switchObject(number, "done");
     if (decision === undefined || decision.id === id) {

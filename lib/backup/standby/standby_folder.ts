@@ -27,7 +27,7 @@ import {
 export interface StandbyFolderOptions extends StandbyVolume {
   /** The URL of the repository, or of its parent. */
   readonly url: string;
-  /** Whether a person has decided to give up what only this folder has. */
+  /** Whether the operator has agreed to discard data that exists only in this folder. */
   readonly acceptsLosses: boolean;
   /** @throws {CommandFailure} if a broker or controller is running on the folder */
   requireStopped(): Promise<unknown>;
@@ -124,8 +124,8 @@ async function reportRemovals(volume: StandbyVolume): Promise<void> {
 }
 
 /**
- * Hands the segments of the home folder to the mirror, which then downloads only what differs, as `pg_rewind` does.
- * Removes the rest of the cluster. After a crash, it continues with what is left.
+ * Moves the old site's segments from its first data folder into the standby's mirror, so that only the differences are
+ * downloaded, as with `pg_rewind`. Removes the cluster's other files. Can be run again after a crash.
  */
 async function rewind(volume: StandbyVolume, otherFolders: readonly string[]): Promise<void> {
   const { disk, dataFolder } = volume;

@@ -15,11 +15,11 @@ const stateSchema = z.object({
   lost: z.array(z.string()).optional(),
   /** Whether the data folder still has files of the cluster that it once held. */
   isRewinding: z.boolean().optional(),
-  /** The further data folders of that cluster. */
+  /** While `isRewinding`: the former cluster's other data folders, which must be emptied too. */
   otherFolders: z.array(z.string()).optional(),
   /** Whether a restore wrote this state. A restore runs as the promotion of a standby that has copied nothing. */
   isRestore: z.boolean().optional(),
-  /** Set while a promotion runs, or has been interrupted. The report is there once the data folder is complete. */
+  /** The running or interrupted promotion, if any. `report` is set once all files have been restored. */
   attempt: z.object({ id: z.string(), number: z.int().optional(), report: z.unknown().optional() }).optional(),
 });
 export type StandbyState = z.infer<typeof stateSchema>;

@@ -62,7 +62,7 @@ export class SwitchAttempt {
     }
   }
 
-  /** Whether the object store has conditional writes, without which two decisions could both seem to stand. */
+  /** Whether the object store has conditional writes. If not, a promotion and its cancellation could both succeed. */
   get isConditional(): boolean {
     return this.request.renewals !== null;
   }

@@ -25,7 +25,7 @@ export function serveAsCleaner(): void {
   lowerThreadPriority();
   // Kept until the next pass: V8 discards optimized code for an object shape once no such object is left.
   let work: CleaningTask | null = null;
-  // An interrupted pass may still have a file to finish.
+  // Output files that are not synced and closed yet, by path. Kept across passes: an interrupted pass may leave one.
   const unfinished = new Map<string, FileHandle>();
   const answer = (message: CleanerMessage) => {
     if (message.kind === "call") return Reflect.apply(work![message.method], work, message.parameters);

@@ -67,7 +67,6 @@ export class OffsetMap {
     return this.#size;
   }
 
-  /** Bytes that the table takes. */
   get bytes(): number {
     return this.#slots * SLOT_BYTES;
   }

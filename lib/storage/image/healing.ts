@@ -79,13 +79,13 @@ interface Region extends OffsetRange {
 
 /** The planned replacement of a segment. */
 interface HealedSegment {
-  /** The path of its files, without a suffix. */
+  /** The path of the segment's files, without a suffix. */
   readonly stemPath: string;
   /** Creates the .log file, with durable content. */
   write(path: TemporaryPath): Promise<unknown>;
   readonly sizeBytes: number;
   readonly gaps: readonly OffsetRange[];
-  /** Whether the object store has had every block that was needed. */
+  /** Whether every block of the backed-up segment was found intact, on the volume or in the object store. */
   readonly isCopyWhole: boolean;
   /** Set if the records stay in the object store. */
   readonly stub: Stub | undefined;
@@ -232,8 +232,8 @@ class Healing {
   }
 
   /**
-   * Whether an intact segment must be restored too: an earlier segment gets its records from before a compaction back,
-   * and that compaction may have removed their tombstones and transaction markers from this segment.
+   * Whether an intact segment must be restored too. Restoring an earlier segment brings back records that compaction
+   * had removed. Their tombstones and transaction markers may have been compacted out of this segment, and must return.
    */
   #mustUndoCompaction({ baseOffset, endOffset, sizeBytes }: Segment): boolean {
     if (this.cleaner === undefined || this.#healed.length === 0) return false;
@@ -267,7 +267,7 @@ class Healing {
     return { ...offsets, segment, gaps, file, fileBytes, youngerPosition, readErrors };
   }
 
-  /** Adds the segments that would improve a region, and notes what stays unreadable. */
+  /** Plans to restore a region if that repairs something and loses no readable offset. Records the remaining gaps. */
   async #planRegion(region: Region): Promise<void> {
     const { logStartOffset } = this.#state;
     const { segment } = region;
@@ -339,8 +339,8 @@ class Healing {
       return local;
     });
     const storedBytes = lengthOf(blocks);
-    // Keep the local records that are newer than the backup. If the local file is that of another segment, they are
-    // valid only if compaction has merged them into it. Otherwise a deposed leader wrote them.
+    // Keep the local records that are newer than the backup. If `copy` is segment 100 but the local file is segment 0,
+    // keep them only in a compacted log, where the two may have been merged. Otherwise a deposed leader wrote them.
     const hasYounger = copy === this.#copies.at(-1) && copy.endOffset < endOffset && (hasName || this.cleaner);
     const youngerPosition = this.cleaner ? region.youngerPosition : storedBytes;
     const youngerBytes = hasYounger ? Math.max(0, region.fileBytes - youngerPosition) : 0;
@@ -436,7 +436,8 @@ class Healing {
         cleanerCheckpointFile(folder, { ...this.cleaner, cleanedUpTo: formerCleaner?.cleanedUpTo ?? 0, horizonMs }),
       );
     }
-    // The producer state may come from a scan of the damaged log. Use the backup's, if the log since then is complete.
+    // The current producer state may be wrong, if it was rebuilt from the damaged log. Go back to the backup's producer
+    // state, provided that all batches since the backup still exist and can be replayed.
     const isReplayable = Math.max(logStartOffset, cleanedUpTo) <= offset &&
       damage.beyondRepair.every(({ endOffset }) => endOffset <= offset);
     if (isReplayable) {
@@ -454,7 +455,7 @@ async function putInPlace(
 ): Promise<void> {
   const abortedPath = segmentFileName(stemPath, "txnindex");
   await fence.remove([segmentFileName(stemPath, "index"), segmentFileName(stemPath, "timeindex")]);
-  // An empty file counts as damaged, and is rebuilt from the log.
+  // If the aborted transactions are unknown, write an empty .txnindex. It lacks a CRC, so it is rebuilt from the log.
   const bytes = aborted?.encode() ?? new Uint8Array(0);
   if (aborted?.count !== 0 || await exists(disk, abortedPath)) await fence.put([{ path: abortedPath, bytes }]);
   await fence.sync();

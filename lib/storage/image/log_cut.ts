@@ -27,7 +27,7 @@ interface CutParts {
 type KeepFile = (name: string) => Promise<void>;
 
 export class LogCut implements Disposable {
-  /** Two cuts of a partition with the same version have the same image. */
+  /** A change token, like an ETag: if two cuts of a partition have equal versions, `image` describes the same log. */
   readonly version: string;
   readonly #end: Pick<LogImage, "epoch" | "logEndOffset" | "producers" | "undecided">;
   readonly #shares: Promise<Iterable<StoredShare> | null>;

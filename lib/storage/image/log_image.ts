@@ -26,7 +26,7 @@ export interface SegmentImage extends SegmentName {
   readonly isGrowing: boolean;
   readonly isDamaged: boolean;
   readonly mayHaveAborted: boolean;
-  /** The names of its files. */
+  /** The names of the segment's files. */
   readonly files: readonly string[];
   /** For the active segment: a coarse offset index in base64, so that a remote copy need not be scanned. */
   readonly sparseIndex?: string | undefined;

@@ -49,7 +49,6 @@ export class ChangeFeed {
     return index < 0 || this.#records.isTombstone(index) ? undefined : this.#records.at(index, key);
   }
 
-  /** Returns the live records. */
   *values(): Iterable<JournalRecord> {
     const records = this.#records;
     for (let index = 0; index < records.length; index++) {

@@ -56,7 +56,7 @@ export interface JournalOptions extends OwnerOptions {
 interface OwnerOptions extends JournalLocation, ReadOptions {
   /** Returns the timestamp for new entries. */
   wallMs?(): number;
-  /** Without a clock, the log's synced size is never recorded. */
+  /** Schedules updates of the `.synced` file. Without a clock, the log's synced size is never recorded. */
   readonly clock?: Clock;
   /** Minimum log size that triggers a snapshot, in bytes. */
   readonly minDeadBytes?: number;
@@ -114,7 +114,6 @@ export interface JournalChanges extends Pick<JournalCut, "version"> {
   readonly records: Iterable<JournalRecord>;
 }
 
-/** An open journal, owned under one epoch. */
 export class Journal {
   readonly #options: OwnerOptions;
   readonly #live: JournalState;
@@ -134,7 +133,7 @@ export class Journal {
   #loop: Promise<void> | null = null;
   #failure: KafkaError | null = null;
   #nextTryBytes = 0;
-  /** The path of the `.synced` file: `wanted` names the log's current synced size, and `recorded` is on the volume. */
+  /** Two paths of the `.<n>.synced` file: `wanted` has the log's current synced size as n; `recorded` exists now. */
   readonly #synced = { wanted: "", recorded: "", mutex: new Mutex(), timer: null as Timer | null };
   /** Called when entries have become durable, and when the journal fails or closes. */
   readonly changeListeners = new Set<() => void>();
@@ -296,7 +295,8 @@ export class Journal {
         const { barrier } = this.#options;
         const publish = () => this.#publish(entries, finished);
         if (entries.length > 0) await barrier.pass(publish);
-        // An empty append is part of a takeover, which must finish even while a standby's promotion holds the barrier.
+        // A new owner uses an empty append to confirm its session. That must not wait at the barrier, which blocks all
+        // acknowledgements while a standby cluster is being promoted.
         else if (await barrier.verifySession()) publish();
         else throw new Error("the session has ended");
         if (this.#isSnapshotDue()) await this.#compact();
@@ -320,7 +320,7 @@ export class Journal {
 
   #apply(record: JournalRecord): void {
     const changed = this.#changed;
-    // Skip the test for a renewal if no caller has read the current version: the next caller sees a change anyway.
+    // `isRenewal` only serves to keep the journal's version unchanged. Skip it if nobody has read this version yet.
     const live = changed.isSeen && record.timestamp - changed.timestamp < MAX_UNCOUNTED_MS &&
       this.#live.get(record.key);
     const isRenewal = live && this.#options.isRenewal?.(record, live);

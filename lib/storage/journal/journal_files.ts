@@ -103,7 +103,7 @@ interface FileName {
   readonly name: string;
   readonly epoch: number;
   readonly sequence: number;
-  /** Whether the file shows that the snapshot of its stem was completed. */
+  /** Whether the file's existence proves its snapshot complete. False only for the .log, which is created first. */
   readonly provesSnapshot: boolean;
   readonly syncedBytes: number;
 }
@@ -126,8 +126,8 @@ function parseName(name: string, prefix = ""): FileName | null {
 }
 
 /**
- * Finds the stem of the newest snapshot, and the last file.
- * @param hasExisted whether there must be a snapshot. Without any, `newest` is the stem of what remains.
+ * Returns the stem of the newest snapshot (`newest`), the synced size of its log, and the file that sorts last.
+ * @param hasExisted whether a snapshot must exist. If none does, `newest` is set anyway, so reading it reports damage.
  * @throws {KafkaError} NOT_COORDINATOR if a later epoch owns the files
  */
 export async function findJournalFiles({ disk, folder, prefix = "", epoch }: JournalLocation, hasExisted: boolean) {
@@ -212,7 +212,7 @@ export function* batchesOf(
     const records: RecordInput[] = [];
     for (let bytes = 0; !next.done && bytes < MAX_BATCH_BYTES; next = source.next()) {
       const { key, value, timestamp, offset } = next.value;
-      // Entries outside the feed use up no offsets, so the next write may begin at a lower offset.
+      // Start a new batch if the offset delta would be too large, or negative: only offsets in the change feed ascend.
       if (offset < baseOffset || offset - baseOffset > MAX_OFFSET_DELTA) break;
       records.push({ key, value, timestamp, offsetDelta: offset - baseOffset });
       bytes += bytesOf(next.value);
@@ -233,7 +233,7 @@ interface StoredState {
   readonly live: JournalState;
   /** Paths of the files that are damaged. */
   readonly damaged: readonly string[];
-  /** Set if entries may be lost: the path of the file that permits salvaging, and whether it exists. */
+  /** Set if entries may be lost: the path of the `.salvage` file that accepts the loss, and whether it exists. */
   readonly consent: { readonly path: string; readonly isGiven: boolean } | null;
 }
 

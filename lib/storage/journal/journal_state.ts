@@ -25,7 +25,6 @@ export class JournalState {
 
   constructor(private readonly isInFeed: FeedFilter = () => false) {}
 
-  /** Returns the live entries. */
   *values(): Iterable<JournalRecord> {
     yield* this.feed.values();
     yield* this.#others.entries().map(unpack);
@@ -62,7 +61,7 @@ export class JournalState {
     };
   }
 
-  /** Returns the length of the replaced record. */
+  /** Applies a record that is not part of the change feed. Returns the length of the record that it replaces. */
   #applyOther(record: JournalRecord): number | undefined {
     const { key, value } = record;
     const name = mapKey(key);

@@ -33,7 +33,7 @@ const Field = { PREFIX: 0, SUFFIX: 4, VALUE_LENGTH: 8, OFFSET: 12, TIMESTAMP: 20
 const PrefixField = { HASH: 0, KEY_LENGTH: 4, BYTES: 8 };
 const SUFFIX_BYTES = 4;
 const KEY_SLAB_BYTES = 8192;
-/** Keeps clients from choosing keys that collide. No order depends on the hashes. */
+/** A random hash seed, so that clients cannot choose keys that collide. It does not affect the order of records. */
 const SEED = Math.floor(systemRandom.next() * 2 ** 30);
 
 /** Append-only. The returned keys and values are views, which stay valid and must not be modified. */
@@ -104,7 +104,7 @@ export class PackedRecords {
     return replaced;
   }
 
-  /** Returns a copy of some records. `indexes` ascend. A replaced record must come with the latest of its key. */
+  /** Copies the records at `indexes`, which must ascend and include the latest record of each selected key. */
   select(indexes: readonly number[]): PackedRecords {
     const copy = new PackedRecords();
     const copiedPrefixes = new Int32Array(this.#prefixes.length).fill(NO_ROW);

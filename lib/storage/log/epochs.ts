@@ -11,7 +11,7 @@ export interface EpochOfSegment {
 
 /**
  * Returns the epoch and base offset of each segment, and of each epoch that begins inside a compacted segment.
- * @param merged the latter, ascending. Entries that contradict the segments' names, as after a restore, are left out.
+ * @param merged the epochs that begin inside segments, ascending; ignored where they contradict the segments' names
  */
 export function withMergedEpochs(
   segments: readonly EpochOfSegment[],

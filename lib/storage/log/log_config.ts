@@ -57,7 +57,8 @@ export interface LogConfig {
 
 /** Returns the log configuration for a topic's effective settings on this broker. */
 export function logConfigOf(settings: TopicSettingValues, broker: BrokerConfig): LogConfig {
-  // Each record reaches a scheduled snapshot before compaction can remove it, so any moment can be restored.
+  // Delay compaction by two intervals of the scheduled snapshots. Each record is then in a snapshot before compaction
+  // can remove it, which a point-in-time restore needs.
   const snapshotLagMs = Math.min(2 * broker.get("snapshot.interval.ms"), settings["max.compaction.lag.ms"]);
   // In Kafka, `flush.*` add syncs. Here they would remove syncs, so they apply only if the operator opts in.
   const isRelaxed = broker.get("unsynced.acks.enable");
@@ -88,7 +89,7 @@ export function logConfigOf(settings: TopicSettingValues, broker: BrokerConfig):
 
 function tieringOf(settings: TopicSettingValues): LogConfig["tiering"] {
   if (!settings["remote.storage.enable"]) return settings["remote.log.delete.on.disable"] ? "discard" : "off";
-  // A change of the brokers' default can make a tiered topic compacted.
+  // Compacted topics cannot be tiered. A tiered topic can still inherit `compact` from a changed broker default.
   return settings["remote.log.copy.disable"] || settings["cleanup.policy"].includes("compact") ? "paused" : "on";
 }
 

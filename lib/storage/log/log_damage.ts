@@ -25,7 +25,7 @@ export class LogDamage {
     return this.backup !== undefined;
   }
 
-  /** Whether retention and compaction wait for the healing. They never wait for a failing object store. */
+  /** Whether retention and compaction must pause: a segment awaits healing, and the last attempt has not failed. */
   get holdsRemovals(): boolean {
     return this.suspects.size > 0 && this.healingFailure === null;
   }

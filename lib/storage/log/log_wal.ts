@@ -53,7 +53,7 @@ export class LogWal implements WalLog {
   readonly #wal: WriteAheadLog;
   readonly #commit: GroupCommit;
   readonly #flush: () => Promise<unknown>;
-  /** The segment that the positions refer to. */
+  /** The segment that `#flushedPosition`, `#durablePosition` and `#takenPosition` are byte positions in. */
   #segment: Segment;
   /** Below this position, the segment's file is synced. */
   #flushedPosition = 0;
@@ -69,7 +69,7 @@ export class LogWal implements WalLog {
   #isLeaving = false;
   #hasFailed = false;
   #hasPointer = false;
-  /** Set while the folder may have the pointer. */
+  /** The path of the pointer file, for as long as that file may exist. */
   #pointerPath: string | null = null;
   #pointerKeptMs = 0;
   readonly #pointerChanges = new Mutex();
@@ -202,7 +202,7 @@ export class LogWal implements WalLog {
     await fence.sync();
   }
 
-  /** Sends all later commits to the segment. */
+  /** Stops using the WAL: later appends are made durable by syncing the segment. */
   leave(): void {
     this.#isLeaving = true;
   }

@@ -7,7 +7,7 @@ import type { ScanSource } from "../segment/batch_scan.ts";
 import { checkRecords, wholeSegment } from "../segment/record_check.ts";
 import { Segment } from "../segment/segment.ts";
 
-/** Large, because opening a file costs a network volume several operations. */
+/** The bytes read per open of the file. Large, because an open costs a network volume several operations. */
 const PIECE_BYTES = 8 << 20;
 
 /** A sealed segment. `lend` fails with `"closed"` once the file may be replaced or removed. */

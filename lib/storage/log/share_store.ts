@@ -51,7 +51,7 @@ const NO_ENTRIES = { snapshot: () => [], get: () => undefined };
 export class ShareStore {
   /** Counts the durable changes. */
   version = 0;
-  /** What the journal has. Null until an existing journal has been read. */
+  /** The journal's entries, one for each group. Null until an existing journal has been read. */
   #entries: Pick<Journal, "snapshot" | "get"> | null;
   /**
    * By group: the state to serve instead of the journal's. Set while a save is not acknowledged yet, and if the
@@ -159,11 +159,11 @@ export class ShareStore {
       prefix: SHARE_PREFIX,
       epoch,
       mayAcknowledge: () => this.log.phase !== "closed",
-      // `save` passes the broker's barrier after the append, when it publishes the change.
+      // The journal needs no session check of its own: `save` goes through the broker's `CommitBarrier` afterwards.
       barrier: CommitBarrier.withoutSession(this.log.clock),
       onRepaired: (path) => logger.warn("replaced damaged share state", { path }),
     }, hasExisted);
-    // The journal has no handle before its first append, so a failure here leaves none open.
+    // No need to close the journal if this fails: it keeps no file open before its first append.
     if (!hasExisted) await fence.create(`${folder}/${SHARE_WITNESS}`);
     for (const { key, value } of decodeAll(journal.entries())) {
       // If the log lost its last records after this entry was written, a later leader may have reused their offsets.

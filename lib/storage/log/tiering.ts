@@ -35,7 +35,7 @@ export interface SegmentCopies {
 }
 
 export interface TieringOptions {
-  /** Null if there is no backup yet. */
+  /** The segments' copies in the latest backup; null if there is no backup yet. */
   readonly copies: SegmentCopies | null;
   hasFreeSpace(bytes: number): Promise<boolean>;
   /** Reloads the topic's settings from the volume, so that outdated settings cannot delete records. */
@@ -63,7 +63,7 @@ export async function tier(parts: SegmentChangeParts, options: TieringOptions): 
   await retryFailedReads(state);
   const { copies } = options;
   if (copies !== null) {
-    // Redirect stubs whose reads fail, or that point to another repository. Restored segments are downloaded below.
+    // Point a remote segment at the latest backup's copy if its reads fail, or if it was tiered to another repository.
     const strays = state.segments.all.filter(({ stub, remoteFailure }) =>
       stub && (remoteFailure !== null || (stub.tiered && stub.url !== copies.url))
     );

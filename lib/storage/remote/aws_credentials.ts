@@ -1,7 +1,7 @@
 /** AWS's credential provider chain: shared files, web identity, container and instance roles. Renews what expires. */
 
 import { defaultProvider } from "@aws-sdk/credential-provider-node";
-// The chain's own dynamic import of this CommonJS module finds no named exports in a bundle.
+// Imported statically: in a bundle, the AWS SDK's own dynamic import of this CommonJS module finds no named exports.
 import { getDefaultRoleAssumer, getDefaultRoleAssumerWithWebIdentity } from "@aws-sdk/nested-clients/sts";
 import { FetchHttpHandler } from "@smithy/fetch-http-handler";
 

@@ -41,7 +41,7 @@ export function fileStore(url: string, disk: Disk, deadline: Deadline): ObjectSt
   }
 
   async function create(path: string, bytes: Uint8Array): Promise<boolean> {
-    // A conditional write never stores the first object. So fail if the root is missing: the volume is not mounted.
+    // An earlier `put` has always created the root folder. If it is missing, the volume is not mounted, so fail.
     await bypassingCache(root, () => disk.stat(root));
     await makeFolders(folderOf(path));
     let isNew = true;

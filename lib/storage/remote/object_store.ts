@@ -15,7 +15,7 @@ export interface ByteRange {
 
 /** The objects below one URL. Every method has a deadline, and throws {@link StoreError}. */
 export interface ObjectStore {
-  /** Without a trailing slash. */
+  /** The store's base URL, such as `s3://bucket/prefix`, without a trailing slash. */
   readonly url: string;
   /** Stores an object whole or not at all; durable when it resolves. */
   put(key: string, bytes: Uint8Array): Promise<void>;
@@ -76,7 +76,6 @@ export function emptyStore(url: string, outage: StoreError): ObjectStore {
   return { url, get, list: () => Promise.resolve([]), put: refuse, create: refuse, delete: refuse };
 }
 
-/** The time that one request may take. */
 export interface Deadline {
   readonly clock: Clock;
   readonly timeoutMs: number;

@@ -29,7 +29,7 @@ interface Cached {
 export class RemoteReader {
   /** The downloaded bytes and the failed downloads since this reader was created. */
   readonly counts = { bytes: 0, failures: 0 };
-  /** Oldest first. */
+  /** The blocks that are downloaded or being downloaded, oldest first. */
   readonly #cache = new Map<string, Cached>();
   #cachedBytes = 0;
   #aheadBytes = 0;
@@ -84,7 +84,6 @@ export class RemoteReader {
     };
   }
 
-  /** Drops all blocks. */
   clear(): void {
     for (const id of this.#cache.keys()) this.#drop(id);
   }

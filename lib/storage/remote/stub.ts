@@ -27,7 +27,7 @@ export const stubSchema = z.object({
   /** When the .log file was last written, in wall-clock ms. */
   modifiedMs: z.number(),
   records: checkedRecordsSchema.optional(),
-  /** Set by tiering, but not by a restore. Lets retention decide without the object store. See `VerifiedTimes`. */
+  /** The segment's `VerifiedTimes`, so that retention needs no download. Absent if a restore wrote the stub. */
   tiered: z.object({ maxTimestamp: z.number(), hasUntimedBatches: z.boolean(), hasWrongTimestamps: z.boolean() })
     .optional(),
 });

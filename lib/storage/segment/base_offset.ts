@@ -32,7 +32,8 @@ export function verifiedBaseOffset(
   const isInOrder = stored > previousEnd && Number.isSafeInteger(stored);
   if (nextBase !== null) {
     if (nextBase === previousEnd + span) {
-      // Usually this batch's offset is wrong. But it may follow a compaction gap, with the flipped bit in `nextBase`.
+      // The neighbors leave exactly enough room for this batch at `previousEnd`, so `stored` is probably wrong. Keep
+      // `stored` only if one flipped bit in `nextBase` explains the mismatch, and one in `stored` does not.
       const isNextFlipped = isInOrder && !differInOneBit(stored, previousEnd) &&
         differInOneBit(nextBase, stored + span);
       return isNextFlipped ? stored : previousEnd;
@@ -42,7 +43,7 @@ export function verifiedBaseOffset(
   }
   if (endOffset === Infinity && stored > previousEnd) return previousEnd;
   if (isInOrder && stored + span <= endOffset) return stored;
-  // In the remaining cases, correct only a single flipped bit. Otherwise the batch may belong somewhere else.
+  // Correct the offset only if it is one bit off. A larger difference may mean a misplaced batch, not a flipped bit.
   const expected = endOffset === Infinity ? previousEnd : endOffset - span;
   if (expected >= previousEnd && differInOneBit(readExactInt64(bytes, start), expected)) return expected;
   // A batch past the end offset is harmless: the next segment hides it.

@@ -11,7 +11,7 @@ export interface HandleOwner {
   used: boolean;
   /** Closes the handle if it is idle. Returns whether it is now closed. */
   evict(): boolean;
-  /** Starts a sync if only unsynced writes keep the handle open, as they do with relaxed durability. */
+  /** Starts a sync if only unsynced writes prevent eviction, which happens when `flush.*` settings delay syncs. */
   prepareEviction?(): void;
 }
 
@@ -25,7 +25,6 @@ export class HandleBudget {
     this.#maxOpen = Math.max(1, maxOpen);
   }
 
-  /** Handles open now. */
   get open(): number {
     return this.#owners.size;
   }

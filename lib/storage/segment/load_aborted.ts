@@ -14,7 +14,7 @@ export interface AbortedSource {
   readonly segments: readonly Segment[];
   /** A rebuild stops at this offset, because the caller's own scan finds the later abort markers. */
   readonly replayedFrom?: number;
-  /** Whether a scan must end. A long one must not delay a handover. */
+  /** Returns true to abort a scan of the log, so that a long scan does not delay a change of leader. */
   isStopped?(): boolean;
 }
 

@@ -35,7 +35,7 @@ function powerOfTwoUpTo(size: number): number {
 export class TailMemory {
   /** The number of tails that have chunks. For {@link MemoryTail} only. */
   holders = 0;
-  /** The unwritten bytes that are durable in the write-ahead log, which bounds them. */
+  /** The bytes that are durable in the write-ahead log, but not yet in a segment file. The WAL's size limits them. */
   loggedBytes = 0;
   /** The ends of the list of written chunks. A `Set` would scan its deleted entries to find the oldest. */
   #oldest: Chunk | null = null;
@@ -132,7 +132,6 @@ export class TailMemory {
   }
 }
 
-/** The in-memory tail of one segment. */
 export class MemoryTail {
   readonly #memory: TailMemory;
   #chunks: Chunk[] = [];

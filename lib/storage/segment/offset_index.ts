@@ -14,7 +14,6 @@ const ENTRY_BYTES = 8;
 /** Shared by all empty indexes, since even an empty typed array takes 200 bytes. */
 const NO_ENTRIES = new Uint32Array(0);
 
-/** Bounds of a valid entry. */
 export interface IndexBounds {
   /** Entries are for positions below this. */
   readonly endPosition: number;

@@ -27,7 +27,7 @@ interface ReadRange {
 
 /** The ranges that all logs of a process have read ahead. */
 export class ReadAhead {
-  /** Oldest first. */
+  /** The ranges that no fetch has used yet, oldest first. */
   readonly #ranges = new Set<ReadRange>();
   #bytes = 0;
 

@@ -38,8 +38,8 @@ export async function checkRecords(
 
 /** Returns an empty batch to end a segment with, so that the unused offsets before `endOffset` do not look lost. */
 export function closingBatch(segmentBase: number, endOffset: number): Uint8Array {
-  // If the last offset is too far from the base offset for an index entry, put the batch past the segment's end. The
-  // distance is 3 because no single flipped bit produces it, so `base_offset.ts` does not "correct" the offset.
+  // The batch normally gets offset `endOffset` − 1. If that overflows an index entry's relative offset, add 3, which
+  // puts it past the segment's end. Adding 1 or 2 could look like one flipped bit, which `base_offset.ts` would undo.
   const isTooFar = endOffset - segmentBase > MAX_SEGMENT_OFFSETS;
   return buildBatch({ records: [], baseOffset: endOffset - 1 + (isTooFar ? 3 : 0), lastOffsetDelta: 0 });
 }

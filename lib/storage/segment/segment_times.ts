@@ -8,7 +8,7 @@ export interface VerifiedTimes {
   readonly maxTimestamp: number;
   /** Whether some batch has no timestamp. */
   readonly hasUntimedBatches: boolean;
-  /** Whether some batch header has a wrong max timestamp. The Rust implementation does not check that. */
+  /** Whether a batch header's max timestamp disagrees with its records. kaas's Rust implementation accepts that. */
   readonly hasWrongTimestamps: boolean;
 }
 

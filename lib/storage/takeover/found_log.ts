@@ -41,7 +41,7 @@ import { readWalReplay, type WalReplay } from "./wal_replay.ts";
 
 /** What is known about a log that the previous leader has handed over. */
 export interface Handover {
-  /** The offset below which that leader has synced the log. */
+  /** The offset below which the previous leader has synced the log. */
   readonly syncedOffset: number;
 }
 
@@ -191,7 +191,7 @@ function contentOf<T>(file: Content<T>, name: string, events: LogEvent[]): T | n
   return null;
 }
 
-/** Whether kaas wrote the side files. Another implementation's files may name offsets that are unsynced or deleted. */
+/** Whether this implementation wrote the checkpoint. Those of others may name offsets that are unsynced or deleted. */
 function isOwn(checkpoint: RecoveryCheckpoint | null): boolean {
   return checkpoint?.logStartOffset !== undefined;
 }
@@ -205,7 +205,7 @@ export function hasOwnSideFiles({ checkpoint, manifest, names }: FoundFolder): b
 export function lacksLastSegment(folder: FoundFolder): boolean {
   const { state, names, manifest, checkpoint } = folder;
   const last = state.live.at(-1);
-  // kaas writes these files only after the segment's name is durable, so a crash cannot explain a missing segment.
+  // `.begun`, manifest and checkpoint are written after the segment is durably created, so a crash cannot cause this.
   if (last === undefined) return names.has(BEGUN_NAME);
   if ((manifest?.epoch ?? 0) > last.epoch) return hasOwnSideFiles(folder);
   return isOwn(checkpoint) && checkpoint!.segmentBase > last.baseOffset;
@@ -243,7 +243,8 @@ function segmentsOf(
     segment.hasStub = names.has(segmentFileName(name.stem, "remote"));
     segment.awaitedOffset = awaited.find(({ baseOffset }) => baseOffset === name.baseOffset)?.endOffset ?? 0;
     segment.isDamaged = checkpoint?.damaged?.includes(logName) ?? false;
-    // Compare ranges: compaction may have merged a listed segment into this one.
+    // `abortedIn` has the base offsets of the segments that had a .txnindex. Accept any offset within this segment,
+    // because compaction may have merged such a segment into this one.
     while (abortedIn[next] < name.baseOffset) next++;
     const isListed = abortedIn[next] < extent.endOffset;
     if (name.abortedIndexBytes === null && !isListed) segment.aborted = new AbortedTransactions();
@@ -279,7 +280,7 @@ function stubLoader(
     const stub = value ?? { url: "", extents: [], modifiedMs: clock.wallMs() };
     await segment.switchTo(stub, fence, resources);
     if (value !== undefined || segment.isEnding || segment.baseOffset >= (backedUp?.endOffset ?? 0)) return;
-    // The backup can repair the damaged stub, but only once the log is open. Let the scan read the segment as empty.
+    // A damaged `.remote` file can be healed only once the log is open. Read the segment as empty, so opening succeeds.
     const open = (path: string) => Promise.resolve(resources.remote.open(path, stub));
     segment.reopen({ open }, resources.handles, "read");
   };

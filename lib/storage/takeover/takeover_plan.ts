@@ -23,9 +23,9 @@ export interface TakeoverPlan extends LogExtent {
   readonly missing: readonly OffsetRange[];
   /** Whether a lost segment or WAL hides the former log end. The log then skips 2³¹ offsets, so that none is reused. */
   readonly isEndUnknown: boolean;
-  /** The found segments that stay in the log. */
+  /** The existing segments that stay in the log. */
   readonly kept: readonly Segment[];
-  /** The position from which the last segment is rewritten and synced; null if no bytes but the WAL's need a sync. */
+  /** Where the last segment's possibly unsynced bytes begin; null if the WAL replay covers them or there are none. */
   readonly unsyncedPosition: number | null;
   /** Whether the checkpoint and the producer snapshot can stay: they may be old, but do not contradict the log. */
   readonly isCheckpointRight: boolean;
@@ -34,7 +34,7 @@ export interface TakeoverPlan extends LogExtent {
   readonly leftovers: readonly Leftover[];
 }
 
-/** A file that is not part of the log. Dead segments with data are set aside: an operator may have put them back. */
+/** A file to remove from the folder. A superseded (dead) segment with data is only renamed, in case it is needed. */
 export interface Leftover {
   readonly name: string;
   readonly kind: "dead segment" | "WAL pointer" | "other";
@@ -108,7 +108,7 @@ function isEndUnknown(found: FoundLog): boolean {
 function unsyncedPositionOf({ segments, scan, replay }: FoundLog, logEndOffset: number): number | null {
   const last = segments.at(-1);
   if (last === undefined || last.isRemote || scan.atCheckpoint || logEndOffset === 0) return null;
-  // A WAL piece begins where the durable bytes end, so a replay that reaches the log end leaves nothing unsynced.
+  // No rewrite is needed if the WAL replay reaches the log end: the bytes before a log's WAL entries are synced.
   const isReplayed = replay.patches.some(({ position, bytes }) =>
     position <= scan.unsyncedPosition && position + bytes.length >= last.sizeBytes
   );
@@ -128,7 +128,7 @@ function isCheckpointRight(found: FoundLog, extent: LogExtent, leaderEpoch: numb
     Math.max(extent.logStartOffset, checkpoint?.highWatermark ?? 0) <= snapshotOffset && snapshotOffset <= foundEnd;
 }
 
-/** Returns a check for damage that needs no I/O: a file is too short, or a stub is damaged or ends early. */
+/** Returns a test for damage without I/O: a .log file is too short, or a `.remote` file is invalid or lacks offsets. */
 export function suspicionBy(expectedSizes: SegmentSizes): (segment: Segment) => boolean {
   return ({ logPath, sizeBytes, stub, endOffset }) =>
     sizeBytes < (expectedSizes.get(basename(logPath)) ?? 0) || stub?.url === "" ||

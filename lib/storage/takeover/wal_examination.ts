@@ -46,7 +46,7 @@ export interface WalLoss {
   readonly paths: readonly string[];
   /** The lost offsets, ascending; at least one range. The last ends at Infinity if the former log end is unknown. */
   readonly gaps: readonly OffsetRange[];
-  /** Set if one of the files exists, but cannot be read. */
+  /** Set if a file of the WAL exists, but cannot be read. */
   readonly readError: DiskError | undefined;
 }
 
@@ -167,7 +167,7 @@ function readTail({ disk, clock, assignedMs, walReader, folder, origin = folder 
   return walReader.read({ disk, clock, assignedMs, dataFolder }, pointer);
 }
 
-/** Joins a segment's pieces where they follow each other. */
+/** Turns a segment's WAL entries into writes to its file, merging entries whose byte ranges are adjacent. */
 function patchesFor({ baseOffset }: SegmentState, pieces: readonly LoggedPiece[]): Patch[] {
   const runs: { position: number; endPosition: number; parts: Uint8Array[] }[] = [];
   for (const { position, batches } of pieces.filter(({ segmentBase }) => segmentBase === baseOffset)) {

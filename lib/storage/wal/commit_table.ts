@@ -90,7 +90,7 @@ export class KnownCommits {
   #durableCount = 0;
   #expectedCount = 0;
 
-  /** Returns false if the table was known already. */
+  /** Records a commit table that was read. Returns false if that commit's table was already recorded. */
   add({ number, durableCount, isLast }: CommitTable): boolean {
     if (this.#numbers.has(number)) return false;
     this.#numbers.add(number);
@@ -100,7 +100,7 @@ export class KnownCommits {
     return true;
   }
 
-  /** Expects every commit that the tables read so far report as durable. Any that is not found then counts as lost. */
+  /** From now on, a commit whose table is missing counts as lost if the tables read so far say that it was durable. */
   expectDurable(): void {
     this.#expectedCount = this.#durableCount;
   }

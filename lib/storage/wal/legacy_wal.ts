@@ -21,7 +21,7 @@ const manifestSchema = z.object({
   files: z.array(z.object({ walId: z.string(), sequence: z.int(), version: z.int(), bytes: z.int().nullish() })),
 });
 
-/** A WAL of kaas 0.2.0 may have the only copy of acknowledged records. */
+/** Thrown for a non-empty WAL of kaas 0.2.0, which may have the only copy of acknowledged records. */
 export class LegacyWalError extends DiskError {
   constructor(path: string) {
     super("io", "read", path);

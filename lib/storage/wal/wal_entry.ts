@@ -41,7 +41,7 @@ const FOLLOWS_WRITE_BACK = 2;
 const IS_TABLE = 4;
 const SCANNED_BYTES = 1024 * 1024;
 
-/** The partition of a log. Only sweeps need it: a takeover knows the log id from its pointer. */
+/** Names the partition behind a log id, so that WAL cleanup can check whether that partition needs its entries. */
 export interface WalLabel {
   readonly topic: string;
   readonly topicId: string;

@@ -29,7 +29,7 @@ const fileSchema = z.object({
   walId: z.string(),
   sequence: z.int(),
   lane: z.int(),
-  /** Rises when a sweep replaces the file by a shorter one. */
+  /** Rises each time the file is rewritten without the entries that are no longer needed. */
   version: z.int(),
 });
 const manifestSchema = z.object({

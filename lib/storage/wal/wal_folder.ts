@@ -67,7 +67,7 @@ interface KeptSet extends SetContents {
 export class WalFolder implements AsyncDisposable {
   readonly #changing = new Mutex();
   readonly #sweeping = new Mutex();
-  /** By WAL id and sequence number. */
+  /** The cached contents of the file sets, by WAL id and sequence number. */
   readonly #kept = new Map<string, KeptSet>();
 
   /** The manifests of the other sessions, as the last sweep has read them. */
@@ -82,7 +82,7 @@ export class WalFolder implements AsyncDisposable {
    */
   static async acquire({ disk }: Platform, folder: string, brokerEpoch: number, walId?: string): Promise<WalFolder> {
     for (const path of [folderOf(folder), folder]) {
-      // No parents: a data folder that is gone must not come back empty.
+      // Do not create parent folders: a data folder that is missing, perhaps unmounted, must not be recreated empty.
       await disk.makeFolder(path, { parents: false }).catch((error) => {
         if (!(error instanceof DiskError && error.kind === "exists")) throw error;
       });
@@ -189,7 +189,7 @@ export class WalFolder implements AsyncDisposable {
     }
   }
 
-  /** Returns the file sets, including those that were put back or that a crash has left outside the manifests. */
+  /** Returns all file sets, even those in no manifest, which a crash has left or an operator has restored. */
   #setsIn({ manifests, found }: WalListing): WalFile[][] {
     this.#others = manifests.filter(({ name }) => name !== this.own?.name);
     return setsOf(allFilesOf({ manifests: this.#manifests, found }));
@@ -249,7 +249,7 @@ function keyOf([{ walId, sequence }]: readonly WalFile[]): string {
 async function isPointedTo(disk: ReadOnlyDisk, dataFolder: string, walId: string): Promise<boolean> {
   const foldersIn = async (folder: string) =>
     (await listIfExists(disk, folder)).filter(({ isFolder }) => isFolder).map(({ name }) => `${folder}/${name}`);
-  // Deleted topics come last, so that a deletion during the search hides no topic.
+  // Deleting a topic moves it into `DELETED_FOLDER`. Search there last, so that a topic moved meanwhile is found.
   for (const parent of [dataFolder, `${dataFolder}/${DELETED_FOLDER}`]) {
     for (const topic of await foldersIn(parent)) {
       for (const partition of await foldersIn(topic)) {

@@ -7,7 +7,7 @@ import type { SegmentPiece } from "./wal_entry.ts";
 export interface CommittedPiece extends SegmentPiece {
   readonly log: WalLog;
   readonly segment: Segment;
-  /** The log's label, if this is its first piece in the file set. */
+  /** The encoded topic and partition (`WalLabel`). Set only in the log's first entry in each set of WAL files. */
   label: Uint8Array | null;
 }
 
@@ -28,17 +28,17 @@ export interface WalLog {
   takePiece(nowMs: number): CommittedPiece | null;
   /** Acknowledges a piece's batches. Called when their commit is durable and has passed the `CommitBarrier`. */
   committed(piece: CommittedPiece): void;
-  /** Has the log sync its segment, because a commit has failed. */
+  /** Called when a WAL commit with this log's batches has failed. The log must sync its own segment instead. */
   commitFailed(): void;
-  /** Has the log sync its segment, because the WAL takes no commit now. */
+  /** Called when the WAL is unusable. The log must sync its own segment instead. */
   refused(): void;
-  /** Stalls the log, because a durable piece must not be acknowledged, for example after the session has ended. */
+  /** Makes the log reject appends. Called if synced batches must not be acknowledged, as after the session's end. */
   fail(error: unknown): void;
   /**
    * Has the log sync its segment. Resolves when that is done, or takes too long. Never rejects.
    * @param isHoldingUp returns whether the commits of other logs wait for this write-back
    */
   writeBack(isHoldingUp: () => boolean): Promise<void>;
-  /** Removes the log's pointer if the segments have all entries, and the log is quiet or the WAL has failed. */
+  /** Removes the partition's pointer file to this WAL if its segments are synced, and it is idle or the WAL failed. */
   dropPointerIfIdle(nowMs: number, hasWalFailed: boolean): Promise<unknown> | null;
 }

@@ -21,9 +21,9 @@ const KEPT_MS = 10_000;
 export interface WalSource {
   readonly disk: ReadOnlyDisk;
   readonly dataFolder: string;
-  /** Without a clock, what was read stays in memory for as long as the reader. */
+  /** Used to expire cached WAL entries. Without a clock they stay in memory for the reader's lifetime. */
   readonly clock?: Clock | undefined;
-  /** A monotonic time from which on the former leader has acknowledged nothing for this log. Default: now. */
+  /** When the partition changed leaders, in monotonic ms. A cached read from before then is stale. Default: now. */
   readonly assignedMs?: number | undefined;
 }
 
@@ -41,7 +41,7 @@ export interface LoggedTail {
   readonly isEndKnown: boolean;
   /** The damaged WAL files that may have held entries of this log; the WAL's folder if its manifest is lost. */
   readonly damagedPaths: readonly string[];
-  /** Set if one of those files exists, but cannot be read. */
+  /** Set if one of `damagedPaths` exists, but cannot be read. */
   readonly readError: DiskError | undefined;
 }
 
@@ -85,7 +85,7 @@ class ReadLog {
   readonly pieces = new Map<number, LoggedPiece>();
   /** The commit of each entry according to the commit tables, even if the entry itself is lost. */
   readonly commits = new Map<number, CommitId>();
-  /** The entries that end below this offset have been written back. */
+  /** The entries that end below this offset are obsolete: their batches are synced in the segment. */
   #firstEndOffset = 0;
 
   addRow(endOffset: number, commit: CommitId): void {
@@ -111,7 +111,7 @@ class ReadWal {
   /** The files that the manifest lists; null if the manifest is lost. */
   #listed: readonly WalFile[] | null = null;
   readonly #logs = new Map<number, ReadLog>();
-  /** By sequence number. */
+  /** The known commits of each set of WAL files, by the set's sequence number. */
   readonly #sets = new Map<number, KnownCommits>();
   /** Where reading continues in each file, by name; Infinity if the file is complete. */
   readonly #positions = new Map<string, number>();
@@ -127,7 +127,7 @@ class ReadWal {
 
   constructor(private readonly folder: string, private readonly walId: string) {}
 
-  /** Returns a log's entries, after reading what the WAL has gained if needed. Callers that queue up share one read. */
+  /** Returns a log's entries, first reading new WAL data if the cache may be stale. Waiting callers share one read. */
   tailOf({ disk, clock, assignedMs = Infinity }: WalSource, logId: number): Promise<LoggedTail> {
     const question = ++this.#questions;
     return this.#reading.run(async () => {

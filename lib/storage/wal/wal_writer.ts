@@ -60,7 +60,7 @@ export class WalWriter {
     }));
   }
 
-  /** Takes the pieces for the next commit from the front of `queue`, and removes their logs from the queue. */
+  /** Dequeues as many logs as fit in one commit, and returns the new batches of each. */
   takePieces(queue: WalLog[]): CommittedPiece[] {
     const nowMs = this.clock.monotonicMs();
     const pieces: CommittedPiece[] = [];

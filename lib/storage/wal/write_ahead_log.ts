@@ -58,7 +58,7 @@ const SET_MS_PER_LOG = 5;
 const ROOM_FRACTION = 1 / 32;
 const MIN_ROOM_BYTES = 16 * MIB;
 const MAX_LEAD = 1 / 4;
-/** The write-back aims to end when the next set is this full. */
+/** The write-back of a file set is paced to end when the next set reaches this fraction of its size or time limit. */
 const COMPLETION_TARGET = 0.9;
 const WRITE_BACKS_AT_ONCE = 16;
 const TICK_MS = 50;
@@ -102,7 +102,7 @@ export class WriteAheadLog {
   readonly #limits: typeof WAL_LIMITS;
   readonly #counters: WalCounters;
   readonly #admission: WalAdmission;
-  /** 8 hexadecimal digits. */
+  /** The WAL's id in its file names: 8 hexadecimal digits. */
   readonly #walId: string;
   #folder: Promise<WalFolder> | null = null;
   /** Takes the commits; null until the WAL is needed, and after a failure. */
@@ -164,7 +164,7 @@ export class WriteAheadLog {
     return this.#admission.admits(id, this.#admittedAtMs, meetsSlowSync) && this.#isUsable(this.#admittedAtMs);
   }
 
-  /** Returns the ids for a pointer file's name, creating the WAL's files if needed; null if the WAL is unusable. */
+  /** Returns the ids by which a partition refers to this WAL; null if it is unusable. Creates its files if needed. */
   async address(): Promise<Pick<WalPointer, "nodeId" | "manifestId" | "walId"> | null> {
     if (this.#active === null) await this.#begin();
     return this.#active && { nodeId: this.#options.nodeId, manifestId: this.#walId, walId: this.#walId };
@@ -182,7 +182,7 @@ export class WriteAheadLog {
     }
   }
 
-  /** Drops the references to a closed log to free its memory. Its entries may stay long, as a deleted topic's do. */
+  /** Drops the references to a closed log to free its memory, since its WAL entries may outlive it by a long time. */
   forget({ id, flushedOffset }: WalLog): void {
     for (const logs of this.#sets.values()) {
       const inSet = logs.get(id);
@@ -190,7 +190,7 @@ export class WriteAheadLog {
     }
   }
 
-  /** Has the next commit take a piece from a log, whose pointer must be durable. */
+  /** Queues a log for the next commit. The log's pointer file, which names this WAL, must already be durable. */
   enqueue(log: WalLog): void {
     this.#queue.push(log);
     this.#committing ??= this.#commitQueued();
@@ -216,7 +216,7 @@ export class WriteAheadLog {
     this.hasLeftovers = stays || this.#retiredSequence > retiredSequence;
   }
 
-  /** Ends the WAL after its logs have been closed, and removes all that is not needed. Never throws a disk error. */
+  /** Closes the WAL after its logs, and removes the entries that no partition needs. Never throws a disk error. */
   async close(areNeeded: EntriesNeeded): Promise<void> {
     await this.abandon();
     const folder = await this.#folder?.catch(ignoreDiskError);
@@ -239,10 +239,10 @@ export class WriteAheadLog {
     this.#active = null;
   }
 
-  // Commits.
+  // Writing commits.
 
   async #commitQueued(): Promise<void> {
-    // The logs of one request arrive one after the other. Let them share the first sync.
+    // A Produce request enqueues its partitions one after the other. Yield, so that they all share the first sync.
     await null;
     while (this.#queue.length > 0) {
       if (!this.#isUsable()) {
@@ -338,7 +338,7 @@ export class WriteAheadLog {
     return Math.max(this.#fullness, (nowMs - sinceMs) / Math.max(MIN_SET_MS, this.#logCount * SET_MS_PER_LOG));
   }
 
-  /** Replaces and writes back one set after the other, until a set stays empty. */
+  /** Loops: when the active file set is full or old, starts a new set and writes the old one back. Ends when idle. */
   async #cycle(): Promise<void> {
     do {
       const writer = this.#active!;
@@ -386,7 +386,8 @@ export class WriteAheadLog {
   async #writeBack({ logs }: WalWriter): Promise<void> {
     const sinceMs = this.#options.clock.monotonicMs();
     const due = [...logs.values()].filter(needsWriteBack);
-    // If most logs are done and the next set is full, the volume works, and a slow log only delays everyone's commits.
+    // Wait less for a slow log once over half of the logs are written back and the next set is full. The volume
+    // evidently works then, and waiting would block the commits of all other logs.
     const isHoldingUp = () => this.#progress > 1 / 2 && this.#fullness > 1;
     await mapLimited([...due.entries()], WRITE_BACKS_AT_ONCE, async ([at, inSet]) => {
       while (this.#advance(sinceMs) < COMPLETION_TARGET * at / due.length) await this.#whenTicked();
@@ -420,7 +421,7 @@ export class WriteAheadLog {
     });
   }
 
-  /** Resolves to null if the WAL cannot be used now. */
+  /** Creates the next file set and returns its writer; null if the WAL cannot be used now. */
   async #newWriter(): Promise<WalWriter | null> {
     const { clock, handles } = this.#options;
     if (!this.#isUsable()) return null;
@@ -447,7 +448,7 @@ export class WriteAheadLog {
       });
   }
 
-  // Failures, and waiting.
+  // Handling failures and timeouts.
 
   #isUsable(nowMs = this.#options.clock.monotonicMs()): boolean {
     if (this.#isClosed || this.#active?.hasFailed || this.#hungCount > 0) return false;
@@ -508,7 +509,7 @@ function needsWriteBack({ log, endOffset }: LogInSet): boolean {
   return log.flushedOffset < endOffset;
 }
 
-/** Acknowledges a durable piece. A failed assertion of its log does not concern the other logs of the commit. */
+/** Acknowledges a durable piece. If that throws, only this piece's log fails, and not the others in the commit. */
 function acknowledge(piece: CommittedPiece): void {
   try {
     piece.log.committed(piece);

@@ -58,7 +58,7 @@ export class WithdrawnError extends Error {
 
 /** A disk with its own threads for file operations. Its calls may fail with {@link WithdrawnError}. */
 export interface DiskPool extends Disk {
-  /** Whether new calls would wait for a system call on another file. */
+  /** Whether the disk thread is stuck in a system call, so that new calls would wait, whichever file they are for. */
   readonly isBlocked?: boolean;
 }
 

@@ -167,7 +167,7 @@ export function requireDescriptors(count: number): void {
 export interface MachineLocks {
   lockForLife(path: string, waitMs: number): Promise<LockOutcome>;
   isLockFree(path: string): Promise<boolean>;
-  /** If absent, a lock lasts until the process exits. */
+  /** Releases a lock. If an implementation lacks this method, its locks last until the process exits. */
   unlock?(path: string): Promise<void>;
 }
 
@@ -177,7 +177,7 @@ export const machineLocks: MachineLocks = { lockForLife, isLockFree, unlock };
 /** Files whose lock is being waited for. */
 const awaited = new Set<string>();
 
-/** Referenced so that the garbage collector does not close them, which would release the locks. */
+/** The locked files, by path. Without a reference, the garbage collector would close them and release the locks. */
 const locked = new Map<string, Deno.FsFile>();
 
 /**

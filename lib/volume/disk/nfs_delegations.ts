@@ -40,7 +40,7 @@ export async function readUndelegated(path: string): Promise<Uint8Array> {
  * the file's present mode. Never rejects.
  */
 export async function returnDelegation(path: string, mode: number): Promise<void> {
-  // The client returns the delegation first, so a server that refuses the chmod does no harm.
+  // Ignore errors: the NFS client returns the delegation before it sends the chmod to the server.
   await Deno.chmod(path, mode & 0o7777).catch(() => {});
 }
 

@@ -208,8 +208,8 @@ export const realDisk: Disk = {
 
   async refresh(path: string): Promise<void> {
     try {
-      // The stat alone is current on a local file system and on CephFS. Linux's NFS client asks the server about a
-      // folder whenever the folder is opened. FUSE may answer both from its cache.
+      // Local file systems and CephFS need only the stat in `lookUp`. Linux's NFS client revalidates a folder when it
+      // is opened. FUSE may answer both stat and open from its cache, so there the folder must be listed.
       const { fileSystem } = await lookUp(path);
       if (fileSystem === "nfs") (await Deno.open(path)).close();
       else if (fileSystem === "fuse" || fileSystem === "other") await realDisk.list(path);
@@ -273,8 +273,8 @@ export const realDisk: Disk = {
     // Windows cannot open a folder as a file.
     if (IS_WINDOWS) return;
     try {
-      // An NFS server makes a change of a name durable before it replies, and the client sends nothing for this sync.
-      // A local folder needs no lookup: the change that is to be synced has just left its name in the cache.
+      // Skip the fsync on NFS, whose server makes creates, renames and removals durable before it replies. If all file
+      // systems are local, skip `lookUp` too: the change being synced has just put the path into the kernel's cache.
       if (!hasSeenOnlyLocal() && (await lookUp(path)).fileSystem === "nfs") return;
       const folder = await Deno.open(path, { read: true });
       try {

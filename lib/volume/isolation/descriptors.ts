@@ -35,7 +35,7 @@ export interface DescriptorWorkers {
 export class Descriptors {
   /** The cache of segment handles, once there is one. */
   cache: { shrinkTo(maxOpen: number): void } | null = null;
-  /** The client connections, once they are served. */
+  /** Counts and limits the client connections. Null until the broker accepts connections. */
   clients: { total(): number; limitTo(maxOpen: number): void } | null = null;
   /** The broker's workers, if it has several. They are in one process, and get equal parts of its limit. */
   workers: DescriptorWorkers | null = null;
@@ -73,7 +73,6 @@ export class Descriptors {
     }
   }
 
-  /** Records that a file was closed. */
   closed(): void {
     this.#openFiles--;
     this.workers?.count("files", -1);
@@ -102,7 +101,7 @@ export class Descriptors {
     const workers = this.workers?.size ?? 1;
     const connections = (this.clients?.total() ?? 0) / workers;
     const usable = Math.max(2 * MIN_FILES, Math.floor(limit / workers) - RESERVE);
-    // Prefer keeping existing connections to caching file handles.
+    // Files get the descriptors that the existing connections leave, but between 1/8 and 1/2 of all usable ones.
     const files = Math.min(usable / 2, Math.max(usable / 8, usable - connections));
     this.#maxFiles = Math.floor(Math.min(MAX_FILES, Math.max(MIN_FILES, files)));
     this.#evict();

@@ -37,7 +37,10 @@ const RESUME_MARGIN = 1 / 4;
 /** Files such as snapshots are removed if free space above the reserve is under both 1/8 of the volume and 1 GiB. */
 const SHORT_FRACTION = 1 / 8;
 const MAX_SHORT_BYTES = 1024 * MIB;
-/** Such files are also removed if the free inodes are under both 1/4 and a million: a new topic takes many at once. */
+/**
+ * Snapshots and deleted topics are removed if the free inodes fall below both 1/4 of all inodes and a million. The
+ * margin is large because creating a topic takes many inodes at once.
+ */
 const SHORT_INODE_FRACTION = 1 / 4;
 const MAX_SHORT_INODES = 1_000_000;
 const MIN_SPARE_BYTES = 16 * 1024;
@@ -187,7 +190,7 @@ export class FolderSpace {
     const sizes = await settleAll(candidates.map((ballast) => ballast.size()));
     const ballasts = candidates.filter((_, at) => sizes[at]);
     if (ballasts.length === 0) return;
-    // Flush first, so that records accepted earlier do not use up the ballasts' space.
+    // Flush first, so that records still waiting to be written cannot fill the space that the release frees.
     await finishesWithin(clock, config.get("broker.session.timeout.ms") / 4, writer.flush());
     for (const ballast of ballasts) await ballast.release();
   }
@@ -205,8 +208,8 @@ export class FolderSpace {
     this.#replayBytes = this.#isExhausted ? 0 : Math.max(this.#replayBytes, loggedBytes);
     const ofWorker = Math.floor(ofBroker / config.workers);
     const wanted = ofWorker + this.#replayBytes;
-    // Tolerate a small difference, because some file systems report a total size that varies. The tolerance is a
-    // fraction of `ofWorker` only, so the ballast still covers a replay.
+    // Do not resize for a small difference: `wanted` depends on the volume's size, which varies on some file systems.
+    // The tolerance excludes `#replayBytes`, so the ballast always holds enough for replaying the write-ahead log.
     const isRight = !this.#isExhausted && Math.abs((size ?? 0) - wanted) <= ofWorker / 8;
     if (isRight || this.#freeBytes < 2 * wanted || clock.monotonicMs() < this.#fillAtMs) return;
     this.#fillAtMs = clock.monotonicMs() + this.#fillBackoff.nextMs();

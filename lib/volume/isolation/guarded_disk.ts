@@ -37,7 +37,8 @@ const BACKOFF = { minMs: 16, maxMs: SETTLE_MS / 2 };
 /** Retries after ENOSPC last about a second. */
 const SPACE_RETRIES = 6;
 /**
- * Retries after EMFILE last `SETTLE_MS` longer: an overestimated descriptor limit is corrected only after that time.
+ * Retries after EMFILE. The two extra retries add `SETTLE_MS`, after which `Descriptors` may lower its estimate of the
+ * descriptor limit again, and close more files.
  */
 const DESCRIPTOR_RETRIES = SPACE_RETRIES + 2;
 /** How long a shutdown keeps closing healthy files once a file is hung. */
@@ -53,7 +54,7 @@ export interface GuardedDiskOptions {
   readonly config: BrokerConfig;
   /** Returns `disk` with a new thread pool. If absent, operations wait while all threads of their queue are hung. */
   readonly sparePool?: () => DiskPool;
-  /** Pools that take the place of the threads of `disk`. `folders` is in the order of the data folders. */
+  /** Dedicated thread pools, used instead of `disk` where given. `folders` is in the order of the data folders. */
   readonly pools?: {
     readonly leases?: DiskPool;
     readonly control?: DiskPool;

@@ -70,7 +70,8 @@ export class GuardedHandle implements FileHandle {
 
   close(): Promise<void> {
     return this.#closing ??= this.#exclusively("close", async (pool) => {
-      // Open in `pool` first, so that a hung file blocks a thread there, and not in a pool with none to spare.
+      // Probe the file by opening it in `pool`, which has a thread reserved for this call. If the file is hung, the
+      // call then blocks here, and not while closing a descriptor in another pool that may have no free thread.
       await this.#handleIn(pool).catch(ignoreDiskError);
       await this.#closeAllBut(null);
       this.guard.closed();
@@ -120,7 +121,7 @@ export class GuardedHandle implements FileHandle {
 
   async #closeAllBut(kept: DiskPool | null): Promise<void> {
     for (const [pool, handle] of this.#handles) {
-      // The descriptor in a blocked pool is closed by a later operation.
+      // Closing in a blocked pool would hang this operation too, so leave that descriptor to a later operation.
       if (pool === kept || (kept !== null && pool.isBlocked)) continue;
       this.#handles.delete(pool);
       await handle.close();

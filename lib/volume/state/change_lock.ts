@@ -108,7 +108,7 @@ interface Progress {
 /** One process's access to the lock. */
 export class ChangeLock {
   readonly #folder: string;
-  /** By client. The client whose turn is next comes first. */
+  /** The changes that wait for the lock, by client. Clients are served round-robin, in the map's order. */
   readonly #waiting = new Map<string, Set<WaitingChange>>();
   #progress = new Map<string, Progress>();
   #serving: Promise<void> | null = null;
@@ -148,7 +148,7 @@ export class ChangeLock {
     });
   }
 
-  /** Moves what a dead process has left in its claim to {@link DELETED_FOLDER}. @throws {DiskError} */
+  /** Moves files that a crash in mid-rename left inside a claim to {@link DELETED_FOLDER}. @throws {DiskError} */
   async salvage(): Promise<void> {
     const { disk } = this.options;
     for (const name of claimsOf(await listIfExists(disk, this.#folder))) {
@@ -241,7 +241,7 @@ export class ChangeLock {
       }
       logger.warn("taking over an abandoned lock on the cluster metadata", { from: name.slice(name.indexOf("@") + 1) });
       await this.#remove(path);
-      // The claim's holder may have created a topic without syncing its name.
+      // The former lock holder may have created a topic's folder, and died before the fsync that makes it durable.
       await disk.syncFolder(dataFolder);
     }
     this.#progress = live;
@@ -253,7 +253,7 @@ export class ChangeLock {
    */
   #nextChanges(): WaitingChange[] {
     const changes: WaitingChange[] = [];
-    // A client that is put back comes up again in this loop, after the others.
+    // Round-robin: a client with more changes is reinserted at the end of the map, so this loop visits it again.
     for (const [client, own] of this.#waiting) {
       const [next] = own;
       if (changes.filter((one) => one.client === client && one.key === next.key).length === REPEATS_PER_CLAIM) continue;

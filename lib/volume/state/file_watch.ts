@@ -11,7 +11,7 @@ import { folderOf } from "../disk/atomic_replace.ts";
 import { type Disk, type Entry, ignoreNotFound } from "../disk/disk.ts";
 import { listIfExists } from "../disk/list_if_exists.ts";
 
-/** The interval of watches that need not be quick. Checks on the same ticks share their listings. */
+/** The polling interval for files whose changes are not urgent. Watches that poll together share a folder listing. */
 export const WATCH_INTERVAL_MS = 1000;
 /**
  * A changed file is read once more after this time, because a second write soon after the first may leave the same size

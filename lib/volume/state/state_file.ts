@@ -56,7 +56,7 @@ type StateLocation =
 
 /** Describes one file. `T` is its JSON content. */
 export type StateFormat<T> = StateLocation & {
-  /** Raises the size limit from 8 to 32 MiB, as for ACLs. No unprivileged user may be able to fill such a file. */
+  /** Raises the size limit from 8 to 32 MiB. Only for files that unprivileged users cannot grow, such as the ACLs. */
   readonly isLarge?: boolean;
   /** The content while there is no file. */
   readonly initial: T;
@@ -141,7 +141,7 @@ export class StateFile<T extends object> {
     return lock.run(path, (fence) =>
       this.#access.run(async () => {
         await makeDurableFolder(disk, this.#folder);
-        // The change must start from the latest version, which a cached name can hide.
+        // Listing refreshes the NFS client's name cache, which could otherwise serve a replaced version of the file.
         await disk.list(this.#folder);
         const present = await this.#read();
         const value = alter(present);
