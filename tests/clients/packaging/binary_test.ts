@@ -408,3 +408,13 @@ Deno.test("The README's commands work as written", { ignore: options.ignore || !
     assert.match(output, /^log start +0\nhigh watermark +1 /m);
   });
 });
+
+Deno.test("Without Deno's runtime, `deno task compile` fails with one line that names the ways out", async () => {
+  const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
+    args: ["task", "--quiet", "compile", "dist/kaas"],
+    cwd: repositoryFolder,
+    env: { DENORT_BIN: "/nonexistent" },
+  }).output();
+  assert.equal(code, 1);
+  assert.match(Buffer.concat([stdout, stderr]).toString(), /^[^\n]*DENORT_BIN[^\n]*deno task npm"\n$/);
+});
