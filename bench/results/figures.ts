@@ -21,7 +21,7 @@ export interface Section {
   /** What was measured, and how. Markdown. */
   readonly note: string;
   /** Set if the section is a row of the README's table of waits: what the lost broker had. */
-  readonly lostBroker?: { readonly partitions: number; readonly gigabytes: number };
+  readonly lostBroker?: { readonly partitions: number; readonly gigabytes: number; readonly recordsPerSecond: number };
   readonly figures: readonly Figure[];
 }
 

@@ -18,8 +18,10 @@ import { type Measure, Rows } from "./rows.ts";
 const RECORDS_PER_SECOND = 2000;
 const SYNC_DELAY_MS = 5;
 const BULK_RECORD_BYTES = 100_000;
-/** Idle CPU is measured for this long, just before the fault. */
+/** Idle CPU and the usual wait are measured for this long, just before the fault. */
 const CALM_SECONDS = 3;
+/** Longer than either system takes to notice a fault. The run then goes on until all records are acknowledged. */
+const SECONDS_AFTER = 12;
 
 interface Load {
   /** Of each broker. */
@@ -27,8 +29,6 @@ interface Load {
   /** Written to each broker's partitions, just before the measurement. */
   readonly gigabytes: number;
   readonly warmUpSeconds: number;
-  /** How long records are sent after the fault. The run goes on until all are acknowledged. */
-  readonly secondsAfter: number;
 }
 
 /** The survivor is the controller. */
@@ -52,32 +52,35 @@ const CLUSTERS = {
 
 export const busyFailover = section(
   "Losing a busy broker",
-  { partitions: 1000, gigabytes: 0, warmUpSeconds: 20, secondsAfter: 12 },
-  `Two brokers with default sessions lead 1,000 partitions each. After 20 s to warm up, franz-go goes on spreading 2,000
-records/s of 1,000 bytes over all partitions, with \`acks=all\` and at most 250 ms between retries.
-The broker that is not the controller then gets SIGTERM (a stop),
-SIGKILL (a crash) or SIGSTOP (like a dead machine, it answers nothing). A record's wait runs from when it was due until it is
-acknowledged. Each sync of kaas is delayed by ${SYNC_DELAY_MS} ms, as on a network volume; Kafka does not sync. Where little CPU
-was idle before the fault, the wait also measures this machine. Kafka's JVMs use only their quick compiler: in a trial with 12
-partitions each, the optimizing one filled both cores for 40 s, and left no more CPU idle afterwards. After SIGSTOP,
-franz-go may ask the silent broker itself for metadata, and then waits 10 to 30 s longer, with either system.`,
+  { partitions: 1000, gigabytes: 0, warmUpSeconds: 20 },
+  `Two brokers with default sessions share a machine and its disk, and lead 1,000 partitions each. One franz-go producer
+spreads 2,000 records/s of 1,000 bytes over all partitions, with \`acks=all\`. After 20 s to warm up and ${CALM_SECONDS} s for the rows
+"before", the broker that is not the controller gets SIGTERM (a stop), SIGKILL (a crash) or SIGSTOP (like a dead machine, it
+answers nothing). The load goes on for ${SECONDS_AFTER} s. A record's wait runs from when it was due until it is acknowledged.
+
+- The producer retries after at most 250 ms, and has \`MetadataMinAge\` at 50 ms. The default of 5 s can add that much to a wait.
+- After SIGSTOP, the producer asks a random broker for metadata. Half the time that is the silent one, which costs up to 30 s
+  more, with either system. So compare the ranges of that row; its median is a matter of chance.
+- Each sync of kaas is delayed by ${SYNC_DELAY_MS} ms; Kafka does not sync. A network volume would delay other file operations too.
+- Where little CPU was idle before the fault, the wait also measures this machine. Kafka's JVMs use only their quick compiler: in a
+  trial with 12 partitions each, the optimizing one filled both cores for 40 s, and left no more CPU idle afterwards.`,
 );
 
 export const smallFailover = section(
   "Losing a broker with few partitions",
-  { partitions: 12, gigabytes: 0, warmUpSeconds: 5, secondsAfter: 4 },
+  { partitions: 12, gigabytes: 0, warmUpSeconds: 5 },
   "The same with 12 partitions on each broker, and 5 s to warm up.",
 );
 
 export const fullFailover = section(
   "Losing a broker with full partitions",
-  { partitions: 50, gigabytes: 2, warmUpSeconds: 5, secondsAfter: 5 },
-  "The same with 50 partitions on each broker, which have just received 2 GB. kaas's segments are not in the page cache.",
+  { partitions: 50, gigabytes: 2, warmUpSeconds: 5 },
+  "The same with 50 partitions on each broker, which have just received 2 GB in all. kaas's segments are not in the page cache.",
 );
 
 function section(title: string, fullLoad: Load, note: string): Measure {
   return async ({ tools, isSmall }) => {
-    const load = isSmall ? { partitions: 2, gigabytes: 0.001, warmUpSeconds: 1, secondsAfter: 2 } : fullLoad;
+    const load = isSmall ? { partitions: 2, gigabytes: 0.001, warmUpSeconds: 1 } : fullLoad;
     const rows = new Rows();
     for (const fault of FAULTS) {
       for (const [column, start] of Object.entries(CLUSTERS)) {
@@ -90,20 +93,22 @@ function section(title: string, fullLoad: Load, note: string): Measure {
             rows.add(column, { name, unit, partitions: load.partitions }, value);
           add(longestWaitIn(fault), "s", found.longestWaitSeconds);
           if (found.exitSeconds) add(`${fault.name}: time to exit`, "s", found.exitSeconds);
+          add(`${fault.name}: longest wait before`, "s", found.waitBeforeSeconds);
           add(idleBefore(fault), "%", found.idlePercent);
         });
       }
     }
-    const { partitions, gigabytes } = load;
-    return { title, note, lostBroker: { partitions, gigabytes }, figures: rows.all };
+    const lostBroker = { partitions: load.partitions, gigabytes: load.gigabytes, recordsPerSecond: RECORDS_PER_SECOND };
+    return { title, note, lostBroker, figures: rows.all };
   };
 }
 
 async function measure(tools: Tools, column: string, [survivor, victim]: Pair, load: Load, signal: Deno.Signal) {
   const topic = `--topic t --partitions ${2 * load.partitions} --replication ${column === KAAS ? 1 : 2}`;
   const run = (scenario: string) => kload(tools, bootstrapOf([survivor]), `${scenario} ${topic}`);
-  const write = (seconds: number) => run(`latency --linger 5ms --rate ${RECORDS_PER_SECOND} --duration ${seconds}s`);
-  await write(load.warmUpSeconds);
+  const write = (seconds: number) =>
+    run(`latency --timeline --linger 5ms --rate ${RECORDS_PER_SECOND} --duration ${seconds}s`);
+  await write(1); // creates the topic
   if (load.gigabytes > 0) {
     const records = 2 * load.gigabytes * 1e9 / BULK_RECORD_BYTES;
     await run(`produce --size ${BULK_RECORD_BYTES} --records ${records} --linger 100ms`);
@@ -112,12 +117,23 @@ async function measure(tools: Tools, column: string, [survivor, victim]: Pair, l
   const leaders = [...(await leadersOf(survivor, "t")).values()];
   assert.equal(leaders.filter((nodeId) => nodeId === victim.nodeId).length, load.partitions);
 
-  const writing = write(1 + CALM_SECONDS + load.secondsAfter);
-  await pause(1000);
+  const writing = write(load.warmUpSeconds + CALM_SECONDS + SECONDS_AFTER);
+  await pause(1000 * load.warmUpSeconds);
+  const calmMs = Date.now();
   const idlePercent = await idlePercentFor(CALM_SECONDS);
+  const faultMs = Date.now();
   const exiting = signal === "SIGTERM" ? secondsOf(() => endProcess(victim.pid)) : Deno.kill(victim.pid, signal);
-  const [{ ack_ms }, exitSeconds] = await Promise.all([writing, exiting]);
-  return { longestWaitSeconds: ack_ms.max / 1000, exitSeconds, idlePercent };
+  const [{ timeline_ms }, exitSeconds] = await Promise.all([writing, exiting]);
+  const waitBeforeSeconds = longestWaitBetween(timeline_ms, calmMs, faultMs);
+  const longestWaitSeconds = longestWaitBetween(timeline_ms, faultMs, Infinity);
+  return { waitBeforeSeconds, longestWaitSeconds, exitSeconds, idlePercent };
+}
+
+/** Returns the longest wait in seconds among the records that were acknowledged between two wall-clock times. */
+function longestWaitBetween(timeline: Record<string, number>, fromMs: number, toMs: number): number {
+  const within = Object.entries(timeline).filter(([atMs]) => Number(atMs) > fromMs && Number(atMs) <= toMs);
+  assert.ok(within.length > 0, "no record was acknowledged: the brokers do not sustain this load");
+  return Math.max(...within.map(([, waitMs]) => waitMs)) / 1000;
 }
 
 /** Returns the share of all cores that stays unused. */

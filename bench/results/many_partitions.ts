@@ -92,8 +92,8 @@ export const large: Measure = async ({ brokers, isSmall }) => {
   }
   const note = `Three brokers on one machine; CPU, memory and operations are their sum. The failover runs from
 SIGSTOP until each lost partition has acknowledged a record. The start follows SIGKILL of all three.
-File operations are system calls, which strace counts for ${IDLE_SECONDS} s;
-[what they are for](../docs/internals/architecture.md#what-an-idle-cluster-does).`;
+File operations are system calls, which strace counts for ${IDLE_SECONDS} s. strace itself raises that count; see
+[what an idle cluster does](../docs/internals/architecture.md#what-an-idle-cluster-does).`;
   return { title: "A large cluster", note, figures: rows.all };
 };
 

@@ -21,8 +21,9 @@ const seconds = new Intl.NumberFormat("en", { maximumSignificantDigits: 2 }).for
 export function withCurrentWaits(readme: string, results: Results): string {
   const sections = Object.values(results).filter(({ lostBroker }) => lostBroker)
     .sort((a, b) => a.lostBroker!.partitions - b.lostBroker!.partitions);
+  const rate = sections[0].lostBroker!.recordsPerSecond.toLocaleString("en");
   const rows = [
-    ["Partitions of that broker", ...FAULTS.map(({ name }) => name)],
+    [`Its partitions, at ${rate} records/s`, ...FAULTS.map(({ name }) => name)],
     ["---", ...FAULTS.map(() => "---:")],
     ...sections.map((section) => [loadOf(section), ...FAULTS.map((fault) => waitsOf(section, fault))]),
   ];
