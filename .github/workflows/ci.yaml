@@ -1,4 +1,4 @@
-# Runs .ci/run for each change, test:full nightly, and the labs and soak weekly.
+# Runs .ci/run and the README's container for each change, test:full nightly, and the labs and soak weekly.
 # A tag such as v0.1.0 runs test:full and the labs, and makes a draft release.
 name: CI
 
@@ -47,8 +47,8 @@ jobs:
         run: |
           docker run -p 9092:9092 -v kaas-data:/data kaas &
           timeout 60 sh -c 'until kcat -b localhost:9092 -L; do sleep 1; done'
-          echo hello | kcat -b localhost:9092 -P -t greetings
-          test "$(kcat -b localhost:9092 -C -t greetings -e -q)" = hello
+          echo hello | timeout 60 kcat -b localhost:9092 -P -t greetings
+          test "$(timeout 60 kcat -b localhost:9092 -C -t greetings -e -q)" = hello
 
   full:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag'

@@ -24,11 +24,11 @@ import { type Loss, type Verification, type VerificationScope, Verifier } from "
 const JOURNAL = new RegExp(`^${CLUSTER_FOLDER}/(${journalEntries().join("|")})(/\\d+)?`);
 
 export interface PointChoice {
-  /** The ID of a base backup. Without a time, no incremental backup is added to that base backup. */
+  /** The ID of a base backup. Without `timeMs`, no incremental backup is added to that base backup. */
   readonly id?: string | undefined;
   /** The time to restore to, in wall-clock ms. Default: the latest that the backups reach. */
   readonly timeMs?: number | undefined;
-  /** The name of the only topic that is wanted. Without a time, selects the last point that has the topic. */
+  /** The name of the only topic that is wanted. Without `timeMs`, selects the last point that has the topic. */
   readonly topic?: string | undefined;
 }
 

@@ -4,8 +4,8 @@
  * A backup has these durable steps:
  *
  * 1. Upload the new objects. A crash leaves unused objects, which garbage collection deletes.
- * 2. List the backup's ID as discarded, and write its file to the object store. A crash leaves a complete backup, which
- *    is deleted after the next.
+ * 2. List the backup's ID as discarded, in case step 3 never happens, and write its file to the object store. A crash
+ *    leaves a complete backup, which is deleted after the next.
  * 3. List the backup as the latest. Only now do later backups and tiering refer to its objects.
  *
  * The object store has no fence, so a deposed backup leader may still delete. But it deletes only what it recorded as

@@ -341,7 +341,7 @@ export class SnapshotUpload {
 
   async #log({ index, shared }: Place, image: LogImage, files: readonly TreeNode[]): Promise<StoredLog> {
     const { upload } = this.options;
-    // Leave the file names and the index out of the stored image, because the partition's tree has them.
+    // The stored description of the log omits the file names and the index: the partition's stored listing has them.
     const segments = image.segments.map((segment) => ({ ...segment, files: [], sparseIndex: undefined }));
     const content = Buffer.from(JSON.stringify({ ...image, segments, beyondRepair: undefined }));
     const nodes = [...files, await upload.content({ name: IMAGE_NAME }, content, shared?.files.get(IMAGE_NAME))];

@@ -8,7 +8,7 @@ import { gapText } from "./repository/layout.ts";
 
 /** How much of the base backup, and how much of its incremental backups, a quick assessment reads. */
 export const SAMPLE_BYTES = 16 << 20;
-/** How many further bytes of segments a restore verifies before it takes over. Reading them takes some seconds. */
+/** How much of the segments a restore verifies beyond that sample, before it begins. That takes some seconds. */
 export const RESTORE_SAMPLE_BYTES = 512 << 20;
 const NAMED_LOSSES = 100;
 

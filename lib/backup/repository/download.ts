@@ -44,7 +44,7 @@ export interface LogSelection {
   readonly path: string;
   /** The log start offset at the restored point. Segments that lie wholly below it are skipped. */
   readonly startOffset: number;
-  /** The offsets that are lost or damaged. The rest of their segments is downloaded at once, in place of a stub. */
+  /** Lost or damaged offsets. Their segments cannot be served from the backup, so the intact parts are downloaded. */
   readonly holes: readonly OffsetRange[];
 }
 

@@ -166,7 +166,7 @@ export class Journal {
     return journal;
   }
 
-  /** Like {@link open}, in an existing folder. @param hasExisted whether a journal without files is damaged */
+  /** Like {@link open}, in an existing folder. @param hasExisted if true, no files means a loss, not a new journal */
   static async openWith(writer: JournalWriter, options: OwnerOptions, hasExisted: boolean): Promise<Journal> {
     const { disk, folder, epoch } = options;
     let found = await findJournalFiles(options, hasExisted);

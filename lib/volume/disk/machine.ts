@@ -141,7 +141,7 @@ export function fillRandom(bytes: Uint8Array): Uint8Array {
   return bytes;
 }
 
-/** Opens a descriptor that does not depend on any volume. @throws {DiskError} */
+/** Opens a descriptor without touching a volume, to probe the limit of open files. @throws {DiskError} */
 export async function spareDescriptor(): Promise<{ close(): void }> {
   try {
     return await Deno.open("/dev/null");

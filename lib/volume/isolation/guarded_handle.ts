@@ -27,7 +27,6 @@ export class GuardedHandle implements FileHandle {
   #isUnsynced = false;
   #closing: Promise<void> | null = null;
 
-  /** `handle` was opened in `pool`. */
   constructor(
     handle: FileHandle,
     private pool: DiskPool,

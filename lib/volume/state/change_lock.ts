@@ -54,8 +54,8 @@ export function refusalOfChange(error: unknown): Refusal {
 /** The only way in which a change may modify shared state. */
 export interface ChangeFence extends FileReplacer {
   /**
-   * Like {@link Disk.rename}, but only while the lock is held. If it is interrupted, `from` may end up in
-   * {@link DELETED_FOLDER}, under the unique name `transitName`.
+   * Like {@link Disk.rename}, but only while the lock is held. `from` passes through the lock holder's own folder,
+   * under the unique name `transitName`. After a crash halfway, it may therefore end up in {@link DELETED_FOLDER}.
    * @throws {ChangeTimeoutError} @throws {DiskError}
    */
   rename(from: string, to: string, transitName?: string): Promise<void>;

@@ -202,7 +202,7 @@ export class StateFile<T extends object> {
   }
 }
 
-/** Restores a file or its copy from the other. `key` is the file's key in the change lock. @throws {DiskError} */
+/** Restores a file or its copy from the other. Waits for other changes of the same `key`. @throws {DiskError} */
 export async function restoreCopies<T>(
   file: JsonFile<T>,
   key: string,

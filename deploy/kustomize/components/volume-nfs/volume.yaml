@@ -23,5 +23,5 @@ spec:
     # Wait for a server that is unavailable. With `soft`, a write that had no answer in time fails, though it may have happened.
     - hard
     # Sessions: a rename or an exclusive create that is sent again is not carried out again. Before 4.1 the second answer
-    # to an exclusive create can be "exists", and nobody has won. Only from 4.1 on can kaas decline delegations.
+    # to an exclusive create can be "exists", and nobody has won. Turn delegations off on the server.
     - nfsvers=4.1
