@@ -24,6 +24,9 @@ const settings = {
   "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
   "allow.everyone.if.no.acl.found": "true",
   "message.max.bytes": "200000000",
+  // TestReaderReadCompactedMessage waits until no duplicate is left. If the cleaner happens to run while that test
+  // writes its last records, they stay below Kafka's default ratio of 0.5 and are never compacted.
+  "log.cleaner.min.cleanable.ratio": "0",
 };
 
 Deno.test({
