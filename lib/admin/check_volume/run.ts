@@ -123,7 +123,8 @@ export async function checkVolume(options: VolumeCheckOptions): Promise<VolumeRe
     await disk.makeFolder(own.folder);
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;
-    return report(options, unwritable(error, checks), [], null);
+    const untested = checks.map((check) => notTested(check, "nothing can be written"));
+    return report(options, [{ ...writable, ...outcomeOf(error), counts: {} }, ...untested], [], null);
   }
   const results: CheckResult[] = [
     { ...writable, verdict: "pass", finding: "a folder can be created and removed", counts: {} },
@@ -133,16 +134,26 @@ export async function checkVolume(options: VolumeCheckOptions): Promise<VolumeRe
   try {
     if (second !== null) await meet(options, own, other);
     for (const check of checks) {
-      const hasTime = clock.monotonicMs() < deadlineMs;
-      results.push(hasTime ? await runOne(options, own, other, check) : leftOut(check));
+      if (foundDelegations(results)) results.push(notTested(check, "turn delegations off first"));
+      else if (clock.monotonicMs() >= deadlineMs) results.push(leftOut(check));
+      else results.push(await runOne(options, own, other, check));
     }
     for (const measurement of measurements) {
-      if (clock.monotonicMs() < deadlineMs) latencies.push(await measureOne(options, own, other, measurement));
+      if (foundDelegations(results) || clock.monotonicMs() >= deadlineMs) break;
+      latencies.push(await measureOne(options, own, other, measurement));
     }
   } finally {
     leftover = await removeFolder(options, own.folder);
   }
   return report(options, results, latencies, leftover);
+}
+
+/**
+ * With write delegations, each access from a second machine waits for a recall. The remaining checks could then outlast
+ * the command's time limit, and the user would be told of a hanging volume instead of the cause.
+ */
+function foundDelegations(results: readonly CheckResult[]): boolean {
+  return results.some(({ name, verdict }) => name === delegationsCheck.name && verdict === "fail");
 }
 
 async function runOne(
@@ -250,17 +261,8 @@ async function removeFolder({ disk, clock, boundMs }: VolumeCheckOptions, folder
   return await until(clock, remove, { intervalMs: 50, timeoutMs: boundMs }) ? null : folder;
 }
 
-function unwritable(error: DiskError, checks: readonly Check[]): CheckResult[] {
-  return [
-    { ...writable, ...outcomeOf(error), counts: {} },
-    ...checks.map(({ name, meaning }) => ({
-      name,
-      verdict: "not-tested" as const,
-      finding: "nothing can be written",
-      meaning,
-      counts: {},
-    })),
-  ];
+function notTested({ name, meaning }: Check, finding: string): CheckResult {
+  return { name, verdict: "not-tested", finding, meaning, counts: {} };
 }
 
 function report(

@@ -37,6 +37,8 @@ async function becomes<T>(read: () => Promise<T>, expected: T): Promise<void> {
 export async function checkAsPair({ clients: [first, second] }: Lab): Promise<VolumeReport> {
   const command = [...kaasInGuest(), "admin", "check-volume", MOUNT];
   const serving = outputOf(second.spawn(...command, `--serve=${second.host}:7000`));
+  // If the check fails, the peer ends with the lab. Its unhandled rejection would cancel the tests that follow.
+  serving.catch(() => {});
   const { stdout, stderr } = await first.spawn(...command, `--peer=${second.host}:7000`, "--seconds=20", "--json")
     .output();
   assert.ok(stdout.length > 0, new TextDecoder().decode(stderr));

@@ -23,6 +23,8 @@ labTest("A current Linux server with its defaults", { ...current, clients: 2 }, 
     const { usable, checks } = await checkAsPair(lab);
     const { verdict, finding } = checks.find(({ name }) => name === "delegations")!;
     assert.deepEqual([usable, verdict], [false, "fail"]);
+    const tested = checks.filter(({ verdict }) => verdict !== "not-tested").map(({ name }) => name);
+    assert.deepEqual(tested, ["writable", "delegations"]);
     const isReported = async () => /^ {2}- .*write delegations/m.test((await tryAdmin("health", brokers[0])).out);
     await until(isReported, "health to report the delegations", TIMEOUT_MS);
     await until(() => brokers.every(({ logs }) => logs.includes("write delegations")), "a warning", TIMEOUT_MS);
