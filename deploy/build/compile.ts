@@ -2,7 +2,7 @@
 
 import { bundleForCompiling, lacksRuntime } from "./bundle.ts";
 
-const NO_RUNTIME = "cannot download Deno's runtime: set HTTPS_PROXY, set DENORT_BIN to a denort " +
+const NO_RUNTIME = "cannot get Deno's runtime: set HTTPS_PROXY, set DENORT_BIN to a denort " +
   `${Deno.version.deno}, or make the npm package instead with "deno task npm"`;
 
 const [output = "kaas"] = Deno.args;

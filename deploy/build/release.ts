@@ -108,7 +108,7 @@ checkVersions();
 rmSync("release", { recursive: true, force: true });
 Deno.mkdirSync("release");
 const missing = await makeExecutables();
-if (values.all && missing.length > 0) fail(`cannot download Deno's runtime for ${missing.join(", ")}`);
+if (values.all && missing.length > 0) fail(`cannot get Deno's runtime for ${missing.join(", ")}`);
 deno("run", "-A", "deploy/npm/build.ts", "release");
 archive(`kaas-chart-${version}.tgz`, "deploy/helm", "kaas");
 Deno.writeTextFileSync(`release/kaas-${version}.cdx.json`, `${JSON.stringify(await billOfMaterials(), null, 2)}\n`);

@@ -45,7 +45,7 @@ export async function compileExecutable(): Promise<Executable | null> {
   }
   temporary.remove();
   const lacksRuntime = !Deno.env.get("DENORT_BIN") &&
-    /cannot download Deno's runtime|Setting up base binary/.test(compilerOutput);
+    /cannot get Deno's runtime|Setting up base binary/.test(compilerOutput);
   if (!lacksRuntime) throw new Error(`deno task compile failed:\n${compilerOutput}`);
   console.error("tests: IGNORED: the executable: deno compile cannot download its runtime; set DENO and DENORT_BIN");
   return null;
