@@ -15,7 +15,6 @@ import { evictScript, kload, output, pause, secondsOf, slowSyncs, type Tools } f
 import { FAULTS, idleBefore, KAAS, longestWaitIn, TWO_REPLICAS } from "./figures.ts";
 import { type Measure, Rows } from "./rows.ts";
 
-const RECORDS_PER_SECOND = 2000;
 const SYNC_DELAY_MS = 5;
 const BULK_RECORD_BYTES = 100_000;
 /** Idle CPU and the usual wait are measured for this long, just before the fault. */
@@ -28,6 +27,8 @@ interface Load {
   readonly partitions: number;
   /** Written to each broker's partitions, just before the measurement. */
   readonly gigabytes: number;
+  /** Of both brokers together. */
+  readonly recordsPerSecond: number;
   readonly warmUpSeconds: number;
 }
 
@@ -52,12 +53,14 @@ const CLUSTERS = {
 
 export const busyFailover = section(
   "Losing a busy broker",
-  { partitions: 1000, gigabytes: 0, warmUpSeconds: 20 },
+  { partitions: 1000, gigabytes: 0, recordsPerSecond: 500, warmUpSeconds: 40 },
   `Two brokers with default sessions share a machine and its disk, and lead 1,000 partitions each. One franz-go producer
-spreads 2,000 records/s of 1,000 bytes over all partitions, with \`acks=all\`. After 20 s to warm up and ${CALM_SECONDS} s for the rows
+spreads 500 records/s of 1,000 bytes over all partitions, with \`acks=all\`. After 40 s to warm up and ${CALM_SECONDS} s for the rows
 "before", the broker that is not the controller gets SIGTERM (a stop), SIGKILL (a crash) or SIGSTOP (like a dead machine, it
 answers nothing). The load goes on for ${SECONDS_AFTER} s. A record's wait runs from when it was due until it is acknowledged.
 
+- The rate is one that both sustain on two cores. In a trial with 2,000 records/s and 20 s to warm up, Kafka was 10 s
+  behind before the fault.
 - The producer retries after at most 250 ms, and has \`MetadataMinAge\` at 50 ms. The default of 5 s can add that much to a wait.
 - After SIGSTOP, the producer asks a random broker for metadata. Half the time that is the silent one, which costs up to 30 s
   more, with either system. So compare the ranges of that row; its median is a matter of chance.
@@ -68,19 +71,19 @@ answers nothing). The load goes on for ${SECONDS_AFTER} s. A record's wait runs 
 
 export const smallFailover = section(
   "Losing a broker with few partitions",
-  { partitions: 12, gigabytes: 0, warmUpSeconds: 5 },
-  "The same with 12 partitions on each broker, and 5 s to warm up.",
+  { partitions: 12, gigabytes: 0, recordsPerSecond: 2000, warmUpSeconds: 5 },
+  "The same with 12 partitions on each broker, 2,000 records/s, and 5 s to warm up.",
 );
 
 export const fullFailover = section(
   "Losing a broker with full partitions",
-  { partitions: 50, gigabytes: 2, warmUpSeconds: 5 },
+  { partitions: 50, gigabytes: 2, recordsPerSecond: 2000, warmUpSeconds: 5 },
   "The same with 50 partitions on each broker, which have just received 2 GB in all. kaas's segments are not in the page cache.",
 );
 
 function section(title: string, fullLoad: Load, note: string): Measure {
   return async ({ tools, isSmall }) => {
-    const load = isSmall ? { partitions: 2, gigabytes: 0.001, warmUpSeconds: 1 } : fullLoad;
+    const load = isSmall ? { ...fullLoad, partitions: 2, gigabytes: 0.001, warmUpSeconds: 1 } : fullLoad;
     const rows = new Rows();
     for (const fault of FAULTS) {
       for (const [column, start] of Object.entries(CLUSTERS)) {
@@ -98,7 +101,7 @@ function section(title: string, fullLoad: Load, note: string): Measure {
         });
       }
     }
-    const lostBroker = { partitions: load.partitions, gigabytes: load.gigabytes, recordsPerSecond: RECORDS_PER_SECOND };
+    const { warmUpSeconds: _, ...lostBroker } = load;
     return { title, note, lostBroker, figures: rows.all };
   };
 }
@@ -107,7 +110,7 @@ async function measure(tools: Tools, column: string, [survivor, victim]: Pair, l
   const topic = `--topic t --partitions ${2 * load.partitions} --replication ${column === KAAS ? 1 : 2}`;
   const run = (scenario: string) => kload(tools, bootstrapOf([survivor]), `${scenario} ${topic}`);
   const write = (seconds: number) =>
-    run(`latency --timeline --linger 5ms --rate ${RECORDS_PER_SECOND} --duration ${seconds}s`);
+    run(`latency --timeline --linger 5ms --rate ${load.recordsPerSecond} --duration ${seconds}s`);
   await write(1); // creates the topic
   if (load.gigabytes > 0) {
     const records = 2 * load.gigabytes * 1e9 / BULK_RECORD_BYTES;

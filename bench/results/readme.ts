@@ -21,18 +21,18 @@ const seconds = new Intl.NumberFormat("en", { maximumSignificantDigits: 2 }).for
 export function withCurrentWaits(readme: string, results: Results): string {
   const sections = Object.values(results).filter(({ lostBroker }) => lostBroker)
     .sort((a, b) => a.lostBroker!.partitions - b.lostBroker!.partitions);
-  const rate = sections[0].lostBroker!.recordsPerSecond.toLocaleString("en");
   const rows = [
-    [`Its partitions, at ${rate} records/s`, ...FAULTS.map(({ name }) => name)],
-    ["---", ...FAULTS.map(() => "---:")],
-    ...sections.map((section) => [loadOf(section), ...FAULTS.map((fault) => waitsOf(section, fault))]),
+    ["Its partitions", "Records/s", ...FAULTS.map(({ name }) => name)],
+    ["---", "---:", ...FAULTS.map(() => "---:")],
+    ...sections.map((section) => [...loadOf(section), ...FAULTS.map((fault) => waitsOf(section, fault))]),
   ];
   return readme.replace(/(^\|.*\n)+/m, rows.map((cells) => `| ${cells.join(" | ")} |\n`).join(""));
 }
 
-function loadOf({ lostBroker }: Section): string {
-  const { partitions, gigabytes } = lostBroker!;
-  return partitions.toLocaleString("en") + (gigabytes > 0 ? `, holding ${gigabytes} GB` : "");
+function loadOf({ lostBroker }: Section): string[] {
+  const { partitions, gigabytes, recordsPerSecond } = lostBroker!;
+  const content = gigabytes > 0 ? `, holding ${gigabytes} GB` : "";
+  return [partitions.toLocaleString("en") + content, recordsPerSecond.toLocaleString("en")];
 }
 
 function waitsOf({ figures }: Section, fault: Fault): string {
