@@ -37,7 +37,7 @@ export async function bundleForCompiling(): Promise<(...flags: string[]) => stri
   return (...flags) => ["compile", ...runtimeFlags, ...included, ...flags, "dist/main.js"];
 }
 
-/** Whether the error output of `deno compile` says that Deno's runtime, denort, could not be downloaded or found. */
-export function lacksRuntime(stderr: string): boolean {
-  return /Setting up base binary|Could not find denort/.test(stderr);
+/** Whether the error output of `deno compile` says that Deno's runtime, denort, could not be downloaded. */
+export function cannotDownloadRuntime(stderr: string): boolean {
+  return stderr.includes("Setting up base binary");
 }

@@ -9,7 +9,7 @@ import { cpSync, existsSync, readdirSync, rmSync } from "node:fs";
 import { parseArgs } from "node:util";
 import { parse } from "yaml";
 import project from "../../deno.json" with { type: "json" };
-import { bundleForCompiling, deno, lacksRuntime } from "./bundle.ts";
+import { bundleForCompiling, cannotDownloadRuntime, deno } from "./bundle.ts";
 import { componentsOf } from "./notices.ts";
 
 const { version } = project;
@@ -70,7 +70,7 @@ async function makeExecutables(): Promise<string[]> {
       ];
       for (const file of files) cpSync(file, `release/${name}/${file.split("/").at(-1)}`);
       archive(`${name}.tar.gz`, "release", name);
-    } else if (lacksRuntime(stderr)) missing.push(system);
+    } else if (cannotDownloadRuntime(stderr)) missing.push(system);
     else fail(stderr);
     rmSync(`release/${name}`, { recursive: true });
   }

@@ -7,6 +7,7 @@
  */
 
 import { execFileSync } from "node:child_process";
+import { cannotDownloadRuntime } from "../../../deploy/build/bundle.ts";
 import { repositoryFolder } from "../source/source_files.ts";
 import { temporaryFolder } from "../volumes/temporary_folder.ts";
 
@@ -45,7 +46,7 @@ export async function compileExecutable(): Promise<Executable | null> {
   }
   temporary.remove();
   const lacksRuntime = !Deno.env.get("DENORT_BIN") &&
-    /cannot get Deno's runtime|Setting up base binary/.test(compilerOutput);
+    (cannotDownloadRuntime(compilerOutput) || compilerOutput.includes("cannot get Deno's runtime"));
   if (!lacksRuntime) throw new Error(`deno task compile failed:\n${compilerOutput}`);
   console.error("tests: IGNORED: the executable: deno compile cannot download its runtime; set DENO and DENORT_BIN");
   return null;
