@@ -63,7 +63,8 @@ answers nothing). The load goes on for ${SECONDS_AFTER} s. A record's wait runs 
   behind before the fault.
 - The producer retries after at most 250 ms, and has \`MetadataMinAge\` at 50 ms. The default of 5 s can add that much to a wait.
 - After SIGSTOP, the producer asks a random broker for metadata. Half the time that is the silent one, which costs up to 30 s
-  more, with either system. So compare the ranges of that row; its median is a matter of chance.
+  more, with either system. So that row is a matter of chance, and three rounds may all fall on one side: a run with
+  2,000 records/s gave kaas 35 s three times, and Kafka 11 to 41 s.
 - Each sync of kaas is delayed by ${SYNC_DELAY_MS} ms; Kafka does not sync. A network volume would delay other file operations too.
 - Where little CPU was idle before the fault, the wait also measures this machine. Kafka's JVMs use only their quick compiler: in a
   trial with 12 partitions each, the optimizing one filled both cores for 40 s, and left no more CPU idle afterwards.`,
