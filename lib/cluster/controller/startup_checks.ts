@@ -17,7 +17,7 @@ import {
   UNFINISHED_IMPORT,
   UNFINISHED_RESTORE,
 } from "../../volume/layout.ts";
-import { readClusterId } from "../membership/cluster_id.ts";
+import { hasCluster } from "../membership/cluster_id.ts";
 import { brokerIdOf } from "../membership/worker_ids.ts";
 
 /** The fence role under which an import owns its folder, while it publishes topics without a broker. */
@@ -44,8 +44,7 @@ export async function requireCluster({ disk, config }: Pick<Setup, "disk" | "con
   if (config.get("cluster.create.enable")) return;
   const [folder] = dataFoldersOf(config);
   await refuseForeignFolder(disk, folder);
-  const { inFile, inName, isFileDamaged } = await readClusterId(disk, clusterFolderOf(folder));
-  if (inFile !== null || inName !== null || isFileDamaged) return;
+  if (await hasCluster(disk, folder)) return;
   throw new CommandFailure(
     `${folder} has no cluster; check that the volume is mounted. To create a new cluster there, start once with ` +
       "cluster.create.enable=true",

@@ -12,7 +12,7 @@ import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
-import { entryPath } from "../../volume/layout.ts";
+import { clusterFolderOf, entryPath } from "../../volume/layout.ts";
 import { FORMAT_VERSION } from "../../volume/state/format_version.ts";
 
 const clusterSchema = z.looseObject({ clusterId: z.string().min(1) });
@@ -30,6 +30,12 @@ export async function readClusterId(disk: Disk, clusterFolder: string): Promise<
   const inName = entry === undefined ? null : decodeURIComponent(entry.name);
   const { kind, value } = await clusterFile(disk, clusterFolder).read();
   return { inFile: value?.clusterId ?? null, inName, isFileDamaged: kind === "damaged" };
+}
+
+/** Returns whether a data folder has a cluster id, even a damaged one. An unmounted volume has none. @throws {DiskError} */
+export async function hasCluster(disk: Disk, dataFolder: string): Promise<boolean> {
+  const { inFile, inName, isFileDamaged } = await readClusterId(disk, clusterFolderOf(dataFolder));
+  return inFile !== null || inName !== null || isFileDamaged;
 }
 
 function clusterFile(disk: Disk, clusterFolder: string) {

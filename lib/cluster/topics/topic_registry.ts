@@ -272,6 +272,8 @@ export class Topics {
     const present = this.#byName.get(name);
     if (present !== undefined && present.topicId !== stored?.topicId) {
       const end = await this.#options.store.wasDeleted(present) ? "topicDeleted" : "topicVanished";
+      // Without the volume, every topic seems gone, although other brokers still serve them.
+      if (end === "topicVanished") await this.#options.store.requireMounted();
       this.#unregister(present);
       await Promise.all([this.#retire("topicClosing", present), this.#retire(end, present)]);
     }

@@ -37,6 +37,7 @@ import { CLUSTER_FOLDER, clusterPath, COPY_NAME, DELETED_FOLDER, importedTopicsF
 import type { ChangeFence } from "../../volume/state/change_lock.ts";
 import { restoreCopies } from "../../volume/state/state_file.ts";
 import { Witness } from "../../volume/state/witness.ts";
+import { hasCluster } from "../membership/cluster_id.ts";
 import { backedUpOffsetsFile } from "./backed_up_offsets.ts";
 import { type DataFolders, LOCATION } from "./data_folders.ts";
 import { deletedFolderName, DeletedTopics, type DeletedTopicsOptions, type TopicDefinition } from "./deleted_topics.ts";
@@ -377,6 +378,12 @@ export class FolderTopicStore {
   /** Returns whether a topic that is gone was recently deleted. Otherwise its folder may come back. */
   wasDeleted(topic: TopicIdentity): Promise<boolean> {
     return this.#tombstoneOf(topic).exists();
+  }
+
+  /** @throws {DiskError} `"not-found"` if the whole cluster is gone from the data folder, as after an unmount */
+  async requireMounted(): Promise<void> {
+    const { disk, dataFolder } = this.#options;
+    if (!await hasCluster(disk, dataFolder)) throw new DiskError("not-found", "find cluster", dataFolder);
   }
 
   /** Writes a topic's tombstone, which distinguishes its deletion from its loss. */

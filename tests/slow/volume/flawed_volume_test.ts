@@ -7,6 +7,7 @@ import assert from "node:assert/strict";
 import { type Clock, finishesWithin } from "../../../lib/base/clock.ts";
 import { ErrorCode } from "../../../lib/base/errors.ts";
 import { groupParticipant } from "../../../lib/cluster/membership/shard_layout.ts";
+import { createPartitionsRequest, createPartitionsResponse } from "../../../lib/protocol/messages/create_partitions.ts";
 import { fetchRequest, fetchResponse } from "../../../lib/protocol/messages/fetch.ts";
 import { initProducerIdRequest, initProducerIdResponse } from "../../../lib/protocol/messages/init_producer_id.ts";
 import { offsetCommitRequest, offsetCommitResponse } from "../../../lib/protocol/messages/offset_commit.ts";
@@ -332,6 +333,26 @@ Deno.test("A data folder that disappeared after the session expired is not treat
     await Deno.remove(aside, { recursive: true });
   }, { "broker.session.timeout.ms": 2_000 });
 });
+
+for (const leftBehind of ["nothing", "an empty folder"]) {
+  Deno.test(`Topics do not become unknown when the volume is unmounted, and leaves ${leftBehind}`, async () => {
+    await withFlawedVolume(async ({ wire }) => {
+      await wire.createTopic("t");
+      const aside = `${wire.folder}-aside`;
+      await Deno.rename(wire.folder, aside);
+      if (leftBehind === "an empty folder") await Deno.mkdir(wire.folder, { recursive: true });
+      // This request makes the broker reread the topic, as the controller does from time to time.
+      await wire.client.call(createPartitionsRequest, createPartitionsResponse, 3, {
+        topics: [{ name: "t", count: 2, assignments: null }],
+        timeoutMs: 10_000,
+        validateOnly: false,
+      });
+      await wire.broker.superseded;
+      await Deno.remove(aside, { recursive: true });
+      assert.equal((await wire.produce("t", batch("late"))).errorCode, ErrorCode.NOT_LEADER_OR_FOLLOWER);
+    }, { "broker.session.timeout.ms": 2_000 });
+  });
+}
 
 Deno.test("A waiting Fetch returns NOT_LEADER_OR_FOLLOWER when the broker's session expires", async () => {
   await withFlawedVolume(async ({ wire, clock }) => {

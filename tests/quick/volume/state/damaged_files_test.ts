@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { findDamage } from "../../../../lib/admin/repair.ts";
 import { silentLogger } from "../../../../lib/base/observability/logger.ts";
+import { clusterIdOf } from "../../../../lib/cluster/membership/cluster_id.ts";
 import type { Topic } from "../../../../lib/cluster/topics/topic_registry.ts";
 import { segmentStem } from "../../../../lib/partition_state.ts";
 import { replaceFile } from "../../../../lib/volume/disk/atomic_replace.ts";
@@ -25,6 +26,7 @@ async function volume() {
   const logger = { ...silentLogger, error: (message: string) => void errors.push(message) };
   const start = () => loadState({ disk, clock, random, logger, dataFolder: "data" });
   await disk.makeFolder("data/__cluster");
+  await clusterIdOf({ disk, random, logger, clusterFolder: "data/__cluster" });
   const running = await start();
   const { topics } = running;
   for (const name of ["t", "plain"]) {

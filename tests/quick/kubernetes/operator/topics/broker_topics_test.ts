@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { silentLogger } from "../../../../../lib/base/observability/logger.ts";
 import type { Broker } from "../../../../../lib/broker/handlers/shared/served_broker.ts";
+import { proposeClusterId } from "../../../../../lib/cluster/membership/cluster_id.ts";
 import { operatorTopics } from "../../../../../lib/kubernetes/operator/topics/broker_topics.ts";
 import type { TopicAdmin } from "../../../../../lib/kubernetes/operator/topics/topic_admin.ts";
 import { type Disk, DiskError } from "../../../../../lib/volume/disk/disk.ts";
@@ -16,6 +17,7 @@ interface World {
 
 function withTopics(test: (world: World) => Promise<void>, disk: Disk = realDisk): Promise<void> {
   return withAdminBroker(async (broker) => {
+    await proposeClusterId(realDisk, `${broker.dataFolders[0]}/__cluster`, "test-cluster");
     const world: World = {
       broker,
       brokerIds: [0],
