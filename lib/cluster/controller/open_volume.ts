@@ -43,6 +43,7 @@ export async function openVolume(
   await DataFolders.assertOrder(disk, paths);
   await makeDurableFolder(disk, brokersFolder(dataFolder));
   await disk.syncFolder(dataFolder);
+  disk.neverRecreate(clusterFolder);
   await requireSharedFolder(options);
   await raiseFormat({ disk, clock, dataFolder, durationMs: config.get("broker.session.timeout.ms") }, FORMAT_VERSION);
   const wanted = config.get("cluster.id");

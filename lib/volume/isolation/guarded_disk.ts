@@ -85,6 +85,8 @@ export class GuardedDisk implements Disk {
   readonly #leases: IoQueue;
   readonly #control: IoQueue;
   readonly #hung = new Set<Operation<unknown>>();
+  /** See {@link neverRecreate}. */
+  #clusterFolder: string | null = null;
 
   constructor(private readonly options: GuardedDiskOptions) {
     const { disk, clock, logger, config, pools, sparePool } = options;
@@ -159,6 +161,16 @@ export class GuardedDisk implements Disk {
     }
   }
 
+  /**
+   * From now on, creating a folder in `clusterFolder` fails with `"not-found"` if `clusterFolder` is gone. An unmounted
+   * volume leaves an empty mount point. Until its next lease renewal, a broker would otherwise start afresh there: it
+   * would hand out producer IDs a second time, and confirm topics and ACLs that no other broker sees. Only a
+   * creation that is in flight during the unmount can still succeed.
+   */
+  neverRecreate(clusterFolder: string): void {
+    this.#clusterFolder = clusterFolder;
+  }
+
   open(path: string, mode: OpenMode, hints?: OpenHints): Promise<FileHandle> {
     const route = this.#routeOf(path);
     const { descriptors } = this;
@@ -191,7 +203,13 @@ export class GuardedDisk implements Disk {
 
   makeFolder(path: string, options?: { parents?: boolean }): Promise<void> {
     this.spaceAt(path).created();
-    return this.#call("make folder", path, "refuse", (pool) => pool.makeFolder(path, options));
+    const clusterFolder = this.#clusterFolder;
+    const makesParents = options?.parents ?? true;
+    const couldRecreate = makesParents && clusterFolder !== null && `${path}/`.startsWith(`${clusterFolder}/`);
+    return this.#call("make folder", path, "refuse", async (pool) => {
+      if (couldRecreate) await pool.stat(clusterFolder);
+      await pool.makeFolder(path, options);
+    });
   }
 
   rename(from: string, to: string): Promise<void> {

@@ -354,6 +354,26 @@ for (const leftBehind of ["nothing", "an empty folder"]) {
   });
 }
 
+Deno.test("Neither producer IDs nor new topics are stored in the mount point of an unmounted volume", async () => {
+  await withFlawedVolume(async ({ wire }) => {
+    const aside = `${wire.folder}-aside`;
+    Deno.renameSync(wire.folder, aside);
+    try {
+      Deno.mkdirSync(wire.folder, { recursive: true });
+      const { producerId } = await wire.client.call(initProducerIdRequest, initProducerIdResponse, 4, {
+        transactionalId: null,
+        transactionTimeoutMs: 60_000,
+      });
+      assert.equal(producerId, -1, "the volume would give the same ID to another producer");
+      await assert.rejects(wire.createTopic("t"));
+      await wire.broker.superseded;
+      await assert.rejects(Deno.stat(`${wire.folder}/t`), Deno.errors.NotFound);
+    } finally {
+      await Deno.remove(aside, { recursive: true });
+    }
+  }, { "broker.session.timeout.ms": 4_000 });
+});
+
 Deno.test("A waiting Fetch returns NOT_LEADER_OR_FOLLOWER when the broker's session expires", async () => {
   await withFlawedVolume(async ({ wire, clock }) => {
     await wire.createTopic("t");
