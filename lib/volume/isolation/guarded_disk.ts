@@ -22,6 +22,7 @@ import {
   type OpenMode,
 } from "../disk/disk.ts";
 import type { DiskPool } from "../disk/disk_thread.ts";
+import { makeFolderBelow } from "../disk/make_folder_below.ts";
 import { CLUSTER_FOLDER, WAL_FOLDER } from "../layout.ts";
 import { Descriptors, SETTLE_MS } from "./descriptors.ts";
 import { FolderSpace } from "./folder_space.ts";
@@ -164,8 +165,7 @@ export class GuardedDisk implements Disk {
   /**
    * From now on, creating a folder in `clusterFolder` fails with `"not-found"` if `clusterFolder` is gone. An unmounted
    * volume leaves an empty mount point. Until its next lease renewal, a broker would otherwise start afresh there: it
-   * would hand out producer IDs a second time, and confirm topics and ACLs that no other broker sees. Only a
-   * creation that is in flight during the unmount can still succeed.
+   * would hand out producer IDs a second time, and confirm topics and ACLs that no other broker sees.
    */
   neverRecreate(clusterFolder: string): void {
     this.#clusterFolder = clusterFolder;
@@ -206,10 +206,9 @@ export class GuardedDisk implements Disk {
     const clusterFolder = this.#clusterFolder;
     const makesParents = options?.parents ?? true;
     const couldRecreate = makesParents && clusterFolder !== null && `${path}/`.startsWith(`${clusterFolder}/`);
-    return this.#call("make folder", path, "refuse", async (pool) => {
-      if (couldRecreate) await pool.stat(clusterFolder);
-      await pool.makeFolder(path, options);
-    });
+    const make = (pool: Disk) =>
+      couldRecreate ? makeFolderBelow(pool, clusterFolder, path) : pool.makeFolder(path, options);
+    return this.#call("make folder", path, "refuse", make);
   }
 
   rename(from: string, to: string): Promise<void> {
