@@ -14,7 +14,12 @@ import { fileSystemOf } from "./file_system.ts";
 import { asDiskError } from "./system_errors.ts";
 
 const { O_CREAT, O_DIRECT, O_WRONLY } = constants;
-const OPENS = 30;
+/**
+ * One file is not enough. For up to a minute after a recall, Linux does not delegate that file, nor others that match
+ * its small Bloom filter by chance: half of all new files after 150 recalls.
+ */
+const FILES = 20;
+const OPENS = 4;
 const DELEGATED_RATIO = 0.45;
 const UNDELEGATED_RATIO = 0.6;
 
@@ -24,7 +29,7 @@ export const DELEGATIONS_PROBLEM =
   "the NFS server grants write delegations, so a dead machine blocks the failover for " +
   '90 s or more; on a Linux server, run "sysctl -w fs.leases-enable=0" and restart the NFS service';
 
-/** Probes with two temporary files in `folder`. Blocks the calling thread for each round trip. @throws {DiskError} */
+/** Probes with temporary files in `folder`. Blocks the calling thread for each round trip. @throws {DiskError} */
 export async function probeDelegations(folder: string): Promise<WriteDelegations> {
   try {
     if (await fileSystemOf(folder) !== "nfs") return "none";
@@ -39,23 +44,28 @@ export async function probeDelegations(folder: string): Promise<WriteDelegations
 /** Returns the time of the fastest plain open, divided by that of the fastest open with O_DIRECT. */
 async function openRatio(folder: string): Promise<number> {
   const id = crypto.randomUUID().slice(0, 8);
-  const sides = [O_WRONLY, O_WRONLY | O_DIRECT].map((flags, at) => ({
-    path: `${folder}/${temporaryFileName("delegations", `${id}-${at}`)}`,
-    flags,
-    fastestMs: Infinity,
-  }));
-  try {
-    for (const { path } of sides) closeSync(openSync(path, O_CREAT | O_WRONLY | O_DIRECT));
-    for (let count = 0; count < OPENS; count++) {
-      for (const side of sides) {
-        const startMs = performance.now();
-        closeSync(openSync(side.path, side.flags));
-        side.fastestMs = Math.min(side.fastestMs, performance.now() - startMs);
-      }
-      await nextTurn();
+  let directMs = Infinity;
+  let plainMs = Infinity;
+  for (let count = 0; count < FILES; count++) {
+    const path = `${folder}/${temporaryFileName("delegations", `${id}-${count}`)}`;
+    closeSync(openSync(path, O_CREAT | O_WRONLY | O_DIRECT));
+    try {
+      directMs = Math.min(directMs, await fastestOpenMs(path, O_WRONLY | O_DIRECT));
+      plainMs = Math.min(plainMs, await fastestOpenMs(path, O_WRONLY));
+    } finally {
+      await Deno.remove(path);
     }
-    return sides[0].fastestMs / sides[1].fastestMs;
-  } finally {
-    await Promise.allSettled(sides.map(({ path }) => Deno.remove(path)));
   }
+  return plainMs / directMs;
+}
+
+async function fastestOpenMs(path: string, flags: number): Promise<number> {
+  let fastestMs = Infinity;
+  for (let count = 0; count < OPENS; count++) {
+    const startMs = performance.now();
+    closeSync(openSync(path, flags));
+    fastestMs = Math.min(fastestMs, performance.now() - startMs);
+    await nextTurn();
+  }
+  return fastestMs;
 }

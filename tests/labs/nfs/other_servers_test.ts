@@ -6,7 +6,7 @@ import { until } from "../../support/processes/broker_process.ts";
 import { survivesServerReboots } from "./failure_cases.ts";
 import { checkAsPair } from "./healthy_cases.ts";
 import { MOUNT } from "./lab/lab.ts";
-import { TIMEOUT_MS } from "./lab/lab_cluster.ts";
+import { kaasInGuest, TIMEOUT_MS } from "./lab/lab_cluster.ts";
 import { checkVolumeOnVersion4, labTest, LONG_LEASE_SECONDS, openHandles, powerCut, staleCaches } from "./suite.ts";
 
 const current = { kernel: "current", leaseSeconds: LONG_LEASE_SECONDS } as const;
@@ -19,6 +19,17 @@ const cases = {
 };
 
 labTest("A current Linux server with its defaults", { ...current, clients: 2 }, {
+  async "check-volume finds write delegations although the server withholds some after recalls"({ lab }) {
+    const [first, second] = lab.clients;
+    const command = [...kaasInGuest(), "admin", "check-volume", MOUNT, "--json"];
+    for (let round = 0; round < 5; round++) {
+      const forEachFile = `for file in $(seq -f ${MOUNT}/recalled-${round}-%g 20)`;
+      await first.sh(`${forEachFile}; do echo x >$file; done`);
+      await second.sh(`${forEachFile}; do cat $file & done; wait`);
+      const { stdout } = await first.spawn(...command).output();
+      assert.match(JSON.parse(new TextDecoder().decode(stdout)).verdict, /must not be used: delegations$/);
+    }
+  },
   async "check-volume, the log and health report write delegations, until they are turned off"({ lab, brokers }) {
     const { usable, checks } = await checkAsPair(lab);
     const { verdict, finding } = checks.find(({ name }) => name === "delegations")!;
