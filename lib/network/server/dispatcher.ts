@@ -386,7 +386,10 @@ export class Dispatcher {
   #charge(exchange: Exchange, startMs: number, lane: string): void {
     const ms = this.#clock.monotonicMs() - startMs;
     this.yielder.worked(ms, lane);
-    if (this.#meter?.isActive() && !isLoggingIn(exchange)) exchange.throttle(this.#meter.spent(exchange, ms));
+    // Authentication has no quota: all clients and brokers are anonymous at that point, and would share a quota.
+    if (this.#meter?.isActive() && !isLoggingIn(exchange.apiKey, exchange.owner)) {
+      exchange.throttle(this.#meter.spent(exchange, ms));
+    }
   }
 
   /**
@@ -526,7 +529,7 @@ export class Dispatcher {
 
   #refuse(
     message: string,
-    request: { readonly apiKey: number; readonly apiVersion: number; readonly clientId: string | null },
+    request: RequestHeader,
     owner: ExchangeOwner,
     schema?: AnyMessage,
     error?: string,
@@ -534,17 +537,14 @@ export class Dispatcher {
     this.#logger.warn(message, {
       api: schema === undefined ? request.apiKey : apiName(schema),
       version: request.apiVersion,
-      clientId: request.clientId?.slice(0, MAX_LOGGED_ID_LENGTH) ?? null,
+      clientId: loggedClientId(request, owner),
       ...sourceOf(owner),
       error,
     });
   }
 }
 
-/**
- * Authentication requests have no quota: all clients and brokers are anonymous at that point, and would share a quota.
- */
-function isLoggingIn({ apiKey, connectionState: { login } }: Exchange): boolean {
+function isLoggingIn(apiKey: number, { connectionState: { login } }: ExchangeOwner): boolean {
   return login?.isPending || apiKey === saslHandshakeRequest.apiKey || apiKey === saslAuthenticateRequest.apiKey;
 }
 
@@ -558,8 +558,14 @@ function errorResponse(response: AnyMessage, version: number, errorCode: ErrorCo
 }
 
 function described(exchange: Exchange): Record<string, unknown> {
-  const { handler: { request }, apiVersion, clientId, owner } = exchange;
-  return { api: apiName(request), version: apiVersion, clientId, ...sourceOf(owner) };
+  const { handler: { request }, apiVersion, owner } = exchange;
+  return { api: apiName(request), version: apiVersion, clientId: loggedClientId(exchange, owner), ...sourceOf(owner) };
+}
+
+/** Returns null during authentication: in a corrupt header, the client ID may include the password that follows. */
+function loggedClientId({ apiKey, clientId }: RequestHeader, owner: ExchangeOwner): string | null {
+  if (isLoggingIn(apiKey, owner)) return null;
+  return clientId?.slice(0, MAX_LOGGED_ID_LENGTH) ?? null;
 }
 
 function sourceOf({ connectionId, clientHost, listener }: ExchangeOwner): Record<string, unknown> {

@@ -9,8 +9,8 @@ import { saslHandshakeRequest } from "../../../lib/protocol/messages/sasl_handsh
 import { Certificate, verifiedPath } from "../../../lib/security/tls/certificates.ts";
 import { certificatesIn } from "../../../lib/security/tls/key_stores.ts";
 import { requestFrame } from "../../support/clients/raw_client.ts";
-import { getsIn, isServed, loggedIn, scram } from "../../support/security/sasl_steps.ts";
-import { PASSWORD, SecuredBroker, securityTest } from "../../support/security/secured_broker.ts";
+import { getsIn, handshake, isServed, loggedIn, scram } from "../../support/security/sasl_steps.ts";
+import { assertNoSecret, PASSWORD, SecuredBroker, securityTest } from "../../support/security/secured_broker.ts";
 import { seeds } from "../../support/seeds.ts";
 import { SeededRandom } from "../../support/simulation/seeded_random.ts";
 
@@ -106,6 +106,19 @@ securityTest(`Fuzzed SASL and TLS handshakes authenticate nobody (seed ${seed})`
   assert.equal(broker.process.logs().match(/"authenticated"/g)?.length, 1);
   assert.doesNotMatch((await broker.admin("topics list")).out, /intruder/);
   assert.ok(await getsIn(broker.connectTls("SASL_SSL"), scram()));
+});
+
+securityTest("A password that the broker reads as a client ID is not logged", async (pki) => {
+  await using broker = await SecuredBroker.start(pki, ["SASL_PLAINTEXT"], { "sasl.enabled.mechanisms": "PLAIN" });
+  using client = await broker.connect("SASL_PLAINTEXT");
+  await handshake(client, "PLAIN");
+  const authBytes = Buffer.from(`\0alice\0${PASSWORD}`);
+  const frame = requestFrame(saslAuthenticateRequest, 1, { authBytes }, { correlationId: 1 });
+  // The client ID's length is at byte 12. With a wrong length, the ID takes in the whole body.
+  new DataView(frame.buffer).setInt16(12, frame.length - 14);
+  await client.sendBytes(frame);
+  await broker.logged(/connection closed: malformed request/);
+  assertNoSecret(broker.process.logs());
 });
 
 securityTest(`A fuzzed certificate is rejected, or keeps its subject and key (seed ${seed})`, (pki) => {
