@@ -5,6 +5,7 @@
 
 import assert from "node:assert/strict";
 import { cpSync, statSync } from "node:fs";
+import { basename } from "node:path";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
 import type { StaticSettings } from "../../../../lib/config/broker_config.ts";
 import { buildBatch } from "../../../../lib/protocol/records/record.ts";
@@ -20,6 +21,8 @@ import { assertHolds, type TopicModel } from "./topic_model.ts";
 
 const DAY_MS = 86_400_000;
 const MAX_TOPICS = 4;
+/** So many of the newest base backups are always kept; see `docs/reference/backups.md`. */
+const NEWEST_KEPT = 10;
 
 const CONFIGS: Record<TopicModel["kind"], Record<string, string>> = {
   plain: {},
@@ -31,6 +34,10 @@ const CONFIGS: Record<TopicModel["kind"], Record<string, string>> = {
 interface Moment {
   readonly id: string;
   readonly topics: readonly TopicModel[];
+}
+
+interface Backup extends Moment {
+  readonly url: string;
 }
 
 export class History implements AsyncDisposable {
@@ -46,9 +53,9 @@ export class History implements AsyncDisposable {
   #deleted: TopicModel[] = [];
   #snapshots: Moment[] = [];
   /** Oldest first. */
-  #backups: (Moment & { readonly url: string })[] = [];
+  #backups: Backup[] = [];
   /** Incremental backups, whose IDs are their times. */
-  #points: (Moment & { readonly url: string })[] = [];
+  #points: Backup[] = [];
   #standby = this.#newFolder();
 
   constructor(seed: number) {
@@ -177,7 +184,6 @@ export class History implements AsyncDisposable {
     const { id } = await this.#admin("backup run");
     const { url } = JSON.parse((await tryAdmin("backup status --json", this.#site)).out);
     this.#hasOwnBackup = true;
-    // A run that heals makes up to three backups, and the newest ten are not thinned.
     const earlier = this.#keepsBackups ? this.#backups.filter((one) => one.id !== id).slice(-1) : [];
     this.#backups = [...earlier, { id, url, topics: structuredClone(this.#topics) }];
   }
@@ -347,6 +353,8 @@ export class History implements AsyncDisposable {
   /** The volume is lost, and the broker starts without its former flags. */
   async restore(): Promise<void> {
     await this.#ensureBackup();
+    const mayExpireSoon = countNewer(this.#backups.at(-1)!) > NEWEST_KEPT / 2;
+    if (mayExpireSoon) await this.backUp();
     await this.#site.crash();
     Deno.removeSync(this.#folder, { recursive: true });
     const { url, id, topics } = this.#backups.at(-1)!;
@@ -383,16 +391,25 @@ export class History implements AsyncDisposable {
       await assertHolds(wire, topic);
       await this.#admin(`topics delete ${topic.name} --yes`);
     }
-    for (const { url, id, topics } of this.#backups) {
-      await admin(`backup verify ${url} --backup ${id}`);
-      await this.#drill(`${url} --backup ${id}`, async ({ wire }) => {
-        for (const topic of topics) await assertHolds(wire, topic);
-      });
-    }
+    for (const backup of this.#backups) await this.#assertRestorable(backup);
     for (const { url, id, topics } of this.#points) {
       await this.#drill(`${url} --to-datetime ${id}`, async ({ wire }) => {
         for (const topic of topics) await assertHolds(wire, topic);
       });
+    }
+  }
+
+  /** Each clone makes a base backup, so the model's own checks can make a backup expire. */
+  async #assertRestorable(backup: Backup): Promise<void> {
+    const { url, id, topics } = backup;
+    try {
+      await admin(`backup verify ${url} --backup ${id}`);
+      await this.#drill(`${url} --backup ${id}`, async ({ wire }) => {
+        for (const topic of topics) await assertHolds(wire, topic);
+      });
+    } catch (error) {
+      const hasExpired = !backupIdsAt(url).includes(id) && countNewer(backup) >= NEWEST_KEPT;
+      if (!hasExpired) throw error;
     }
   }
 
@@ -473,6 +490,15 @@ export class History implements AsyncDisposable {
     Deno.mkdirSync(path);
     return path;
   }
+}
+
+function backupIdsAt(url: string): string[] {
+  return pathsIn(`${new URL(url).pathname}/backups`, /\.json$/).map((path) => basename(path, ".json"));
+}
+
+/** Returns how many base backups in the repository are newer than the given backup. */
+function countNewer({ url, id }: Backup): number {
+  return backupIdsAt(url).filter((other) => other > id).length;
 }
 
 /** Tiering may just have removed the file. */
