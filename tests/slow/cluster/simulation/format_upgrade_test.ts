@@ -9,6 +9,7 @@ import { silentLogger } from "../../../../lib/base/observability/logger.ts";
 import { OlderVersionError, raiseFormat } from "../../../../lib/cluster/controller/format_upgrade.ts";
 import { acquirePresence } from "../../../../lib/cluster/controller/presence.ts";
 import { brokersFolder, Membership, NodeIdInUseError } from "../../../../lib/cluster/membership/membership.ts";
+import { FencedError } from "../../../../lib/volume/fence.ts";
 import { FORMAT_VERSION, requireKnownFormat, UnknownFormatError } from "../../../../lib/volume/state/format_version.ts";
 import { forEachSeed, isReplay } from "../../../support/seeds.ts";
 import { ProcessGate } from "../../../support/simulation/process_gate.ts";
@@ -23,6 +24,12 @@ const SESSION_MS = 2000;
 const STEP_MS = 100;
 const dataFolder = "/data";
 const locks = { lockForLife: () => Promise.resolve("held" as const), isLockFree: () => Promise.resolve(false) };
+
+/**
+ * Why a broker may fail to start. It gets a `FencedError` if it was paused during its start, and has lost its node ID
+ * to a successor that has not written the lease yet (seed 1454).
+ */
+const REFUSALS = [UnknownFormatError, NodeIdInUseError, FencedError];
 
 interface Broker {
   readonly gate: ProcessGate;
@@ -41,6 +48,8 @@ class World {
   isRaised = false;
   /** The chance that a disk call pauses its process. */
   pauseChance = 0;
+  /** A broker's unexpected error. `pass` throws it, so that the failure names its seed. */
+  #failure: unknown;
 
   /** @param checksOnlyAtStart hides the format from old brokers once they have started */
   constructor(seed: number, private readonly checksOnlyAtStart = false) {
@@ -63,7 +72,7 @@ class World {
     const broker: Broker = { gate, format };
     this.brokers.push(broker);
     this.#run(broker, nodeId).catch((error) => {
-      if (!(error instanceof UnknownFormatError || error instanceof NodeIdInUseError)) throw error;
+      if (!REFUSALS.some((kind) => error instanceof kind)) this.#failure ??= error;
       broker.exit = error.message;
     });
     return broker;
@@ -78,6 +87,7 @@ class World {
     for (let passedMs = 0; passedMs < durationMs; passedMs += STEP_MS) {
       this.clock.advance(STEP_MS);
       for (let turn = 0; turn < 10; turn++) await new Promise((resolve) => setImmediate(resolve));
+      assert.ifError(this.#failure);
       const hasOldSession = this.brokers.some(({ format, membership }) => format === OLD && membership?.isValid());
       assert.ok(!(this.isRaised && hasOldSession), "an old broker has a session in the new format");
     }
