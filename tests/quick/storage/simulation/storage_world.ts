@@ -79,6 +79,8 @@ export class World {
   #knowsAll = true;
   readonly #walSetBytes: number | undefined;
   #sessions = 0;
+  /** A WAL ends without waiting for a call that has timed out, and closes that call's files when it returns. */
+  #hasWalHung = false;
   #epoch = -1;
   #records = 0;
 
@@ -275,6 +277,7 @@ export class World {
     this.leader = null;
     this.zombies = [];
     await Promise.all(leaders.flatMap(({ log, wal }) => [log.abandon(), wal?.abandon()]));
+    if (this.#hasWalHung) await this.disk.settle();
     for (const { registry } of leaders) demandNothingOpen(registry, "abandoning");
     await this.disk.settle();
   }
@@ -326,6 +329,7 @@ export class World {
     }
     await leader.wal?.close(this.#areNeeded);
     this.leader = null;
+    if (this.#hasWalHung) await this.disk.settle();
     demandNothingOpen(leader.registry, "relinquishing");
   }
 
@@ -348,7 +352,7 @@ export class World {
       disk,
       clock: this.clock,
       random: this.#random,
-      logger: silentLogger,
+      logger: { ...silentLogger, warn: (_, fields) => this.#hasWalHung ||= /: hung$/.test(`${fields?.error}`) },
       dataFolder: "/data",
       nodeId: this.#random.below(2),
       brokerEpoch,
