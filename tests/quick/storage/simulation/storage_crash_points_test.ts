@@ -14,7 +14,7 @@ import { seeds } from "../../../support/seeds.ts";
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 import { intercept } from "../../../support/volumes/intercept.ts";
 import { demand } from "./storage_history.ts";
-import { PARTITION_FOLDER, World, type WorldOptions } from "./storage_world.ts";
+import { PARTITION_FOLDER, SEGMENT_BYTES, World, type WorldOptions } from "./storage_world.ts";
 
 /** Survivals of the unsynced that are tried for each crash point. */
 const SURVIVALS = 3;
@@ -34,6 +34,7 @@ interface Operation {
 async function ledWithBatches(world: World): Promise<void> {
   await world.takeOver();
   for (let i = 0; i < 12; i++) i % 3 === 0 ? world.append(world.leader!) : world.produce(world.leader!);
+  while (world.leader!.log.sizeBytes <= SEGMENT_BYTES) world.append(world.leader!);
   await world.settle();
 }
 

@@ -28,6 +28,8 @@ import { demand, History, type Produced, type Sent } from "./storage_history.ts"
 import { checkTransactions, type Leader, offsetsOf, readLog } from "./storage_leader.ts";
 
 export const PARTITION_FOLDER = "/data/topic/0";
+/** The segment size, unless the options of a world set another. */
+export const SEGMENT_BYTES = 1500;
 
 /** An idempotent or transactional producer: what it sent last, and what it does not know the fate of. */
 interface Producer {
@@ -89,7 +91,7 @@ export class World {
     this.#random = random;
     this.#config = {
       ...defaultLogConfig,
-      segmentBytes: 1500,
+      segmentBytes: SEGMENT_BYTES,
       indexIntervalBytes: 200,
       ...config,
     };
