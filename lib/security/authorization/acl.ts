@@ -70,6 +70,7 @@ export function parseCodeName<Name extends string>(codes: Record<Name, number>, 
 export function aclProblem({ type, name, principal, host }: Acl): string | null {
   if (type === "cluster" && name !== CLUSTER) return `the name of the cluster resource must be ${CLUSTER}`;
   if (name === "") return "the resource name is empty";
+  if (host === "") return "the host is empty";
   if (!principal.includes(":")) return `the principal ${principal} must have the form User:NAME`;
   // Kafka allows the length of an IPv4 range two digits.
   const isBadRange = host.includes("/") && (parseRange(host) === null || /^[\d.]+\/\d{3}$/.test(host));

@@ -57,7 +57,7 @@ Deno.test("An ACL's host matches an IP address in any notation, or a CIDR range 
     const allowed = clients.filter((client) => accessOf(authorizer, "alice", client).allows("Read", "topic", "t"));
     assert.deepEqual(allowed, expected.map((at) => clients[at]), host);
   }
-  for (const host of ["10.0.0.0/33", "10.0.0/8", "::/129", "10.0.0.0/", "/8", "::ffff:10.0.0.0/104"]) {
+  for (const host of ["10.0.0.0/33", "10.0.0/8", "::/129", "10.0.0.0/", "/8", "", "::ffff:10.0.0.0/104"]) {
     assert.ok(aclProblem(aclOf({ host })), host);
   }
 });
