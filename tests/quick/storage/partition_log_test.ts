@@ -342,6 +342,8 @@ storageTest("A deposed leader's late writes and new segments never become visibl
 storageTest("Abandoning closes every handle, writes nothing and fails pending appends", async (bench) => {
   await bench.kill(await bench.takeOver(0));
   const log = await bench.takeOver(1);
+  // The takeover removes the empty segment of epoch 0 in the background.
+  await log.tidy();
   await produce(log, batchOf(1));
   const { ticket } = append(log, batchOf(1));
   const waiting = log.durable(ticket);

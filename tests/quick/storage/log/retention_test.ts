@@ -178,8 +178,11 @@ storageTest("A segment that grows during a retention check is kept", async (benc
 storageTest("Retention does not delete records that are not durable yet", async (bench) => {
   bench.clock.nowMs = 100 * DAY;
   const log = await bench.takeOver(1, { ...small, retentionMs: 0 });
+  const sync = Promise.withResolvers<void>();
+  bench.hooked.hook = (operation) => operation === "sync" ? sync.promise : undefined;
   const outcome = append(log, batchOfBytes(400, { timestamp: 1 }));
   assert.equal((await log.enforceRetention()).removedSegments, 0);
+  sync.resolve();
   await log.durable(outcome.ticket);
   assert.equal((await log.enforceRetention()).removedSegments, 1);
   await log.relinquish();
