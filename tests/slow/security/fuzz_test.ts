@@ -10,7 +10,7 @@ import { Certificate, verifiedPath } from "../../../lib/security/tls/certificate
 import { certificatesIn } from "../../../lib/security/tls/key_stores.ts";
 import { requestFrame } from "../../support/clients/raw_client.ts";
 import { getsIn, handshake, isServed, loggedIn, scram } from "../../support/security/sasl_steps.ts";
-import { assertNoSecret, PASSWORD, SecuredBroker, securityTest } from "../../support/security/secured_broker.ts";
+import { PASSWORD, SecuredBroker, securityTest } from "../../support/security/secured_broker.ts";
 import { seeds } from "../../support/seeds.ts";
 import { SeededRandom } from "../../support/simulation/seeded_random.ts";
 
@@ -117,8 +117,8 @@ securityTest("A password that the broker reads as a client ID is not logged", as
   // The client ID's length is at byte 12. With a wrong length, the ID takes in the whole body.
   new DataView(frame.buffer).setInt16(12, frame.length - 14);
   await client.sendBytes(frame);
+  // Disposing of the broker checks its whole log for secrets.
   await broker.logged(/connection closed: malformed request/);
-  assertNoSecret(broker.process.logs());
 });
 
 securityTest(`A fuzzed certificate is rejected, or keeps its subject and key (seed ${seed})`, (pki) => {

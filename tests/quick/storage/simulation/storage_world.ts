@@ -82,7 +82,7 @@ export class World {
   readonly #walSetBytes: number | undefined;
   #sessions = 0;
   /** A WAL ends without waiting for a call that has timed out, and closes that call's files when it returns. */
-  #hasWalHung = false;
+  readonly #hungWals = new Set<WriteAheadLog>();
   #epoch = -1;
   #records = 0;
 
@@ -279,7 +279,7 @@ export class World {
     this.leader = null;
     this.zombies = [];
     await Promise.all(leaders.flatMap(({ log, wal }) => [log.abandon(), wal?.abandon()]));
-    if (this.#hasWalHung) await this.disk.settle();
+    if (leaders.some(({ wal }) => wal && this.#hungWals.has(wal))) await this.disk.settle();
     for (const { registry } of leaders) demandNothingOpen(registry, "abandoning");
     await this.disk.settle();
   }
@@ -331,7 +331,7 @@ export class World {
     }
     await leader.wal?.close(this.#areNeeded);
     this.leader = null;
-    if (this.#hasWalHung) await this.disk.settle();
+    if (leader.wal && this.#hungWals.has(leader.wal)) await this.disk.settle();
     demandNothingOpen(leader.registry, "relinquishing");
   }
 
@@ -350,11 +350,11 @@ export class World {
     const fileBytes = this.#walSetBytes;
     if (fileBytes === undefined) return undefined;
     const brokerEpoch = ++this.#sessions;
-    return new WriteAheadLog({
+    const wal: WriteAheadLog = new WriteAheadLog({
       disk,
       clock: this.clock,
       random: this.#random,
-      logger: { ...silentLogger, warn: (_, fields) => this.#hasWalHung ||= /: hung$/.test(`${fields?.error}`) },
+      logger: { ...silentLogger, warn: (_, fields) => /: hung$/.test(`${fields?.error}`) && this.#hungWals.add(wal) },
       dataFolder: "/data",
       nodeId: this.#random.below(2),
       brokerEpoch,
@@ -362,6 +362,7 @@ export class World {
       handles: this.#resources.handles,
       limits: { fewLogs: 0, minSetBytes: fileBytes, maxSetBytes: fileBytes },
     });
+    return wal;
   }
 
   async deleteRecords(leader: Leader, offset: number): Promise<void> {
