@@ -72,8 +72,8 @@ export class GroupModel {
   readonly #owners = new Map<string, string>();
   readonly #gone = new Set<string>();
   readonly #heard = new Map<string, Heard>();
-  /** Time-outs that a member was joined with, by whichever client. */
-  readonly #sessions = new Map<string, number[]>();
+  /** Every JoinGroup. A request that its client has abandoned can still create a member and set its session timeout. */
+  readonly #joins: (Waiting<JoinReply> & { readonly sessionMs: number })[] = [];
   readonly #synced = new Set<string>();
   readonly #committed = new Map<number, number>();
   #highest = 0;
@@ -156,7 +156,7 @@ export class GroupModel {
       knowsSkipAssignment: random.chance(0.5),
     });
     const waiting = { asked, sinceMs: this.#nowMs, as };
-    if (as.id !== "") this.#sessions.set(as.id, [...this.#sessions.get(as.id) ?? [], client.sessionMs]);
+    this.#joins.push({ ...waiting, sessionMs: client.sessionMs });
     if (client.join !== null) this.#settleJoin(client, client.join);
     // The client does not wait for an older request any more: what is left unanswered of it must still be answered.
     if (client.join !== null) this.#abandoned.push(client.join);
@@ -287,7 +287,6 @@ export class GroupModel {
     this.#highest = generationId;
     if (leader === memberId) assert.ok(members.some((member) => member.memberId === memberId));
     else assert.deepEqual(members, []);
-    this.#sessions.set(memberId, [...this.#sessions.get(memberId) ?? [], client.sessionMs]);
     Object.assign(client, { id: memberId, generation: generationId, toAssign: reply.skipAssignment ? [] : members });
     this.#heard.set(memberId, { fromMs, toMs: this.#nowMs });
     if (known?.isAssigned !== true) this.#synced.delete(memberId);
@@ -332,7 +331,9 @@ export class GroupModel {
     const waits = (one: Waiting<unknown> | null) => one !== null && one.as.id === id;
     const isSilent = this.#abandoned.length === 0 &&
       !this.#clients.some(({ join, sync }) => waits(join) || waits(sync));
-    const sessions = this.#sessions.get(id) ?? [client.sessionMs];
+    const sessions = this.#joins
+      .filter(({ as, asked }) => as.id === id || (!asked.isWaiting && asked.reply.memberId === id))
+      .map(({ sessionMs }) => sessionMs);
     if (code === NONE || code === ErrorCode.REBALANCE_IN_PROGRESS) {
       assert.ok(!this.#gone.has(id), `${id} had gone`);
       const isOwn = id === client.id && isSilent && heard !== undefined;
