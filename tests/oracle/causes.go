@@ -85,6 +85,10 @@ func causes(v reflect.Value, out map[string]bool) {
 		case t.Name == "Topology":
 			causes(x.Elem(), out)
 		case x.Kind() == reflect.Slice && x.Type().Elem().Kind() == reflect.Struct:
+			// Repartition topics have the same fields as changelogs, so only the name of their list tells them apart.
+			if t.Name == "RepartitionSourceTopics" && x.Len() > 0 {
+				out[t.Name] = true
+			}
 			for e := range x.Len() {
 				causes(x.Index(e), out)
 			}
