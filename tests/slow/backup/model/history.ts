@@ -215,8 +215,10 @@ export class History implements AsyncDisposable {
     await this.#goOnWith(this.#topics);
   }
 
-  switchOver(): Promise<void> {
-    return this.failOver({ isPlanned: true });
+  async switchOver(): Promise<void> {
+    await this.failOver({ isPlanned: true });
+    // After a clone, the switch makes a base backup. With a retention of 0, the model's own backup then expires.
+    if (!this.#keepsBackups) await this.backUp();
   }
 
   /** Resolves when two more garbage collections have run from start to end. */
