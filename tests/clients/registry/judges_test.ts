@@ -70,17 +70,32 @@ Deno.test(
     ];
     const generated = seeds(4000).map((seed) => pairOf(seed, (pick) => JSON.stringify(avroSchema(pick))));
     const pairs = [...edges.flatMap((reader) => edges.map((writer) => [reader, writer])), ...generated];
-    const verdicts = await resultsOf<[string | null, boolean]>("avro", "", pairs);
+    const verdicts = await resultsOf<[string | null, boolean | null]>("avro", "", pairs);
     const differences = pairs.flatMap((pair, at) => {
       const [reader, writer] = pair.map(avro);
       const own = [
         reader?.print("plain") ?? null,
         writer !== undefined && reader?.problemsReading(writer).length === 0,
       ];
-      return `${own}` === `${verdicts[at]}` ? [] : { pair, own, java: verdicts[at] };
+      const [text, reads] = verdicts[at];
+      return own[0] === text && (reads === null || own[1] === reads) ? [] : { pair, own, java: verdicts[at] };
     });
     assert.deepEqual(differences.slice(0, 3), []);
     assertMixed(verdicts.filter(([, reads]) => reads), generated);
+  },
+);
+
+Deno.test(
+  "An ambiguous Avro alias, on which Java gives no verdict, matters only where it is read",
+  needs("avro"),
+  async () => {
+    const writer = record("A", { a: "int", b: "int" });
+    const ambiguous = (name: string) => ({ ...record(name), fields: [{ name: "a", aliases: ["b"], type: "int" }] });
+    const readers = [ambiguous("A"), [ambiguous("Other"), writer]];
+    const pairs = readers.map((reader) => [JSON.stringify(reader), JSON.stringify(writer)]);
+    const verdicts = await resultsOf<[string, boolean | null]>("avro", "", pairs);
+    assert.deepEqual(verdicts.map(([, reads]) => reads), [null, null]);
+    assert.deepEqual(pairs.map(([reader, writer]) => avro(reader)!.problemsReading(avro(writer)!).length), [1, 0]);
   },
 );
 
