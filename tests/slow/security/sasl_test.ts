@@ -257,10 +257,10 @@ securityTest("A broker restricts connections that have not authenticated yet", a
     assert.ok(await isServed(inside));
     assert.ok(await getsIn(broker.connect(SASL), scram()));
   });
-  await t.step("a long client ID is truncated in the log", async () => {
-    using client = await broker.connect(SASL);
+  await t.step("a client ID, which is logged only after authentication, is truncated", async () => {
+    using client = await loggedIn(broker.connect(SASL));
     const frame = Buffer.alloc(14 + 10_000, "z");
-    frame.write("0000271a" + "0011" + "0063" + "00000001" + "2710", "hex"); // SaslHandshake v99, and the client id's length
+    frame.write("0000271a" + "0003" + "0063" + "00000001" + "2710", "hex"); // Metadata v99, and the client id's length
     await client.sendBytes(frame);
     await broker.logged(/unsupported version.*zzz/);
     assert.ok(!broker.process.logs().includes("z".repeat(1000)));
