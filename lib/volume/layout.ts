@@ -30,7 +30,7 @@ export const TAILS_FOLDER = ".tails@kaas";
 export const BALLAST_PREFIX = ".ballast@";
 /** Identifies an additional data folder. */
 export const FOLDER_IDENTITY = ".kaas-folder.json";
-/** A file that exists while an import writes the data folder. */
+/** A folder that exists while an import writes the data folder. */
 export const UNFINISHED_IMPORT = "unfinished import";
 /** A folder that exists while a restore writes the data folder. */
 export const UNFINISHED_RESTORE = "unfinished restore";

@@ -1,11 +1,12 @@
 /**
- * Checks exclusive creation (O_EXCL). In each round, several contenders race to create one file. Exactly one must
- * succeed, the others must get EEXIST, and the file must contain the winner's data.
+ * Checks the exclusive creation on which claims rest; see `volume/disk/claim.ts`. In each round, several contenders race
+ * to claim one name. Exactly one must succeed, and the others must get EEXIST.
  */
 
+import { settleAll } from "../../base/async/settle_all.ts";
 import { counted } from "../../base/counted.ts";
-import { DiskError, type FileHandle } from "../../volume/disk/disk.ts";
-import { type Check, type CheckOutcome, failureText, mountsSuffix, type MountView } from "./check.ts";
+import { createClaim } from "../../volume/disk/claim.ts";
+import { type Check, type CheckOutcome, mountsSuffix, type MountView } from "./check.ts";
 
 const LEAST_ROUNDS = 50;
 /** Per view. */
@@ -30,37 +31,13 @@ export const exclusiveCheck: Check = {
 
 /** Runs one round and returns null on success. `turn` selects the contender that starts first. */
 async function race(views: readonly MountView[], name: string, turn: number): Promise<CheckOutcome | null> {
-  const order = views.map((_, at) => (at + turn) % views.length);
-  const tries = await Promise.allSettled(
-    order.map((at) => views[at].disk.open(`${views[at].folder}/${name}`, "create")),
-  );
-  const winners: { at: number; handle: FileHandle }[] = [];
-  const refusals: unknown[] = [];
-  tries.forEach((one, i) => {
-    if (one.status === "fulfilled") winners.push({ at: order[i], handle: one.value });
-    else refusals.push(one.reason);
-  });
-  try {
-    for (const error of refusals) {
-      if (!(error instanceof DiskError) || error.kind === "no-space") throw error;
-      if (error.kind !== "exists") {
-        return {
-          verdict: "fail",
-          finding: `a losing contender got an error other than EEXIST: ${failureText(error)}`,
-        };
-      }
-    }
-    if (winners.length === 0) return { verdict: "fail", finding: "no contender could create a new file" };
-    if (winners.length > 1) {
-      return { verdict: "fail", finding: `${winners.length} of ${views.length} contenders all created the same name` };
-    }
-    await winners[0].handle.write(0, new Uint8Array([winners[0].at]));
-  } finally {
-    for (const { handle } of winners) await handle.close();
+  const contenders = views.map((_, at) => views[(at + turn) % views.length]);
+  const hasWon = await settleAll(contenders.map(({ disk, folder }) => createClaim(disk, `${folder}/${name}`)));
+  const winners = contenders.filter((_, at) => hasWon[at]);
+  if (winners.length === 0) return { verdict: "fail", finding: "no contender could create a new name" };
+  if (winners.length > 1) {
+    return { verdict: "fail", finding: `${winners.length} of ${views.length} contenders all created the same name` };
   }
-  const { disk, folder } = views[winners[0].at];
-  const bytes = await disk.readFile(`${folder}/${name}`);
-  await disk.remove(`${folder}/${name}`);
-  if (bytes.byteLength === 1 && bytes[0] === winners[0].at) return null;
-  return { verdict: "fail", finding: "a created file does not contain its creator's data" };
+  await winners[0].disk.remove(`${winners[0].folder}/${name}`);
+  return null;
 }

@@ -2,7 +2,7 @@
  * Producer ids: unique for ever on one volume, and below 2⁵³, so that they are exact as numbers.
  *
  * A broker with a node id up to 8190 owns the ids (node id + 1) · 2⁴⁰ + counter. All other brokers share the ids from
- * 2³⁹ to 2⁴⁰ and claim a range of them at a time, by exclusively creating the file `range-<n>`.
+ * 2³⁹ to 2⁴⁰ and claim a range of them at a time, by exclusively creating `range-<n>`.
  *
  * Ids are reserved in blocks. `DATA/__cluster/producer_ids/kaas-<node id>.json` holds the start of the next block, and is
  * durable before the first id of a block is used. A crash wastes the rest of a block and never repeats an id.
@@ -10,7 +10,8 @@
  * A paused process may still reserve ids after a successor has taken its node id. So a block is first claimed like the
  * epoch of a lease, by exclusively creating `kaas-<node id>.json.<end of the block>`.
  *
- * These claims, and a second file for each range, are in `producer_ids.claims/`. Either folder restores the other.
+ * The claims are in `producer_ids.claims/`. Each range also has a file in `producer_ids/`, so that either folder
+ * restores the other.
  *
  * In a restored cluster, all brokers share other ids; see `lib/coordinator/transactions/producer_id_space.ts`.
  */
@@ -26,6 +27,7 @@ import {
   type ProducerIdSpace,
   readProducerIdSpace,
 } from "../../coordinator/transactions/producer_id_space.ts";
+import { createClaim } from "../../volume/disk/claim.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
@@ -97,8 +99,8 @@ export class ProducerIds {
     for (let range = skippedIds / RANGE_IDS + claimed;; range++) {
       const first = firstSharedId + range * RANGE_IDS;
       assert(first % BAND_IDS + RANGE_IDS < BAND_IDS, "the shared producer ids are exhausted");
-      const claim = (at: string) => createMarker(disk, `${at}/range-${range}`);
-      if (!await claim(folder) || !await claim(this.#claimsFolder)) continue;
+      if (!await createMarker(disk, `${folder}/range-${range}`)) continue;
+      if (!await createClaim(disk, `${this.#claimsFolder}/range-${range}`)) continue;
       await settleAll([disk.syncFolder(folder), disk.syncFolder(this.#claimsFolder)]);
       return first;
     }

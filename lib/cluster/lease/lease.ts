@@ -6,7 +6,7 @@
  * - An observer treats a lease as expired only when its content has not changed, on the observer's own clock, for the
  *   duration written in it. Timestamps from different machines are never compared.
  * - Each new holder has a higher epoch. It claims the epoch by an exclusive create of `<lease>.<epoch>` before it
- *   replaces the lease, so two candidates never win the same epoch. The holder's claim file stays, and the lease is
+ *   replaces the lease, so two candidates never win the same epoch. The holder's claim stays, and the lease is
  *   reread after a claim, so a slow candidate cannot claim a past epoch.
  * - The file is written only through the holder's fence, so no late renewal or release replaces a successor's lease.
  * - A candidate that finds a higher claim after writing its lease was passed over. Its lease starts as expired.

@@ -1,5 +1,5 @@
 /**
- * The empty files next to a lease:
+ * The marks next to a lease. The first is an empty folder (see `claim.ts`), and the others are empty files:
  *
  *     <lease>.<epoch>           a candidate has claimed this epoch
  *     <lease>.<epoch>.<n>ms     the holder's duration, for observers that find the lease damaged
@@ -9,6 +9,7 @@
  * finds no mark, no process has acted on an expiry, and any that is about to will see the renewal.
  */
 
+import { createClaim } from "../../volume/disk/claim.ts";
 import { type Disk, ignoreNotFound } from "../../volume/disk/disk.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
 
@@ -31,12 +32,12 @@ export class LeaseMarks {
 
   /** Claims an epoch. Returns false if another candidate has. */
   claim(epoch: number): Promise<boolean> {
-    return createMarker(this.disk, `${this.path}.${epoch}`);
+    return createClaim(this.disk, `${this.path}.${epoch}`);
   }
 
   /** Keeps versions 0.1.0 and 0.2.0 from acquiring the lease, permanently. */
   async claimLockOutEpoch(): Promise<void> {
-    await this.claim(LOCK_OUT_EPOCH);
+    await createMarker(this.disk, `${this.path}.${LOCK_OUT_EPOCH}`);
   }
 
   /** Announces that the holder of `epoch` counts as dead, unless the next read shows a renewal. */

@@ -6,7 +6,9 @@
  * Callers may rely on these guarantees only:
  * - Written bytes are durable once `sync` has returned on a handle of that file.
  * - A create, rename or remove is durable once `syncFolder` has returned for its folder.
- * - `rename` replaces its target atomically. `open` with mode `"create"` is an exclusive create.
+ * - `rename` replaces its target atomically.
+ * - Of several racing calls of `makeFolder` without parents, one succeeds. `open` with mode `"create"` refuses a file
+ *   that exists, but on NFS it does not always decide a race; see `claim.ts`.
  *
  * Paths are absolute or relative to the working directory, separated by `/`. Every failure is a {@link DiskError}.
  */

@@ -3,7 +3,8 @@
 import { type Disk, DiskError } from "./disk.ts";
 
 /**
- * Creates an empty file. Returns false if it exists. Not durable before its folder is synced.
+ * Creates an empty file. Returns false if it exists. Not durable before its folder is synced. Two machines that race
+ * can both get true; `createClaim` decides a race.
  * @throws {DiskError}
  */
 export async function createMarker(disk: Disk, path: string): Promise<boolean> {

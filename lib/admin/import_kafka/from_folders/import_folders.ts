@@ -24,10 +24,10 @@ import {
 } from "../../../config/topic_config.ts";
 import { brokerSynonyms } from "../../../config/topic_settings.ts";
 import { logConfigOf } from "../../../storage/log/log_config.ts";
+import { createClaim } from "../../../volume/disk/claim.ts";
 import type { Disk } from "../../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../../volume/disk/durable_folder.ts";
 import { listIfExists } from "../../../volume/disk/list_if_exists.ts";
-import { createMarker } from "../../../volume/disk/marker_file.ts";
 import { clusterFolderOf, UNFINISHED_IMPORT } from "../../../volume/layout.ts";
 import { GroupJournals } from "../group_journals.ts";
 import { ImportError, type ImportReport } from "../outcome.ts";
@@ -107,7 +107,7 @@ class Import {
 
     const marker = `${dataFolder}/${UNFINISHED_IMPORT}`;
     await makeDurableFolder(disk, dataFolder);
-    if (!await createMarker(disk, marker)) throw new ImportError(`another import writes to ${dataFolder}`);
+    if (!await createClaim(disk, marker)) throw new ImportError(`another import writes to ${dataFolder}`);
     // Check again: reading Kafka's folders took a while, and a broker could start here until the marker existed.
     await assertEmpty(this.options, UNFINISHED_IMPORT).catch(async (error) => {
       await disk.remove(marker);

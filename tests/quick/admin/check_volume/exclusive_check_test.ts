@@ -11,13 +11,8 @@ folderTest("The exclusive-create check passes on a local folder", async (folder)
   assert.match(finding, /^50 names, 4 contenders for each: always exactly one winner/);
 });
 
-folderTest("The exclusive-create check fails if several contenders create the same file", async (folder) => {
-  const disk = faultyDisk({
-    async open(path, mode) {
-      if (mode === "create") await Deno.writeFile(path, new Uint8Array());
-      return await realDisk.open(path, mode === "create" ? "write" : mode);
-    },
-  });
+folderTest("The exclusive-create check fails if several contenders create the same folder", async (folder) => {
+  const disk = faultyDisk({ makeFolder: (path) => realDisk.makeFolder(path, { parents: true }) });
   const { verdict, finding, meaning } = await runOne(exclusiveCheck, folder, disk);
   assert.deepEqual([verdict, finding], ["fail", "4 of 4 contenders all created the same name"]);
   assert.match(meaning, /^Two brokers could both take the same name/);
@@ -25,16 +20,9 @@ folderTest("The exclusive-create check fails if several contenders create the sa
 
 folderTest("The exclusive-create check fails if no contender succeeds, or an error is not EEXIST", async (folder) => {
   const refusing = (kind: "exists" | "permission") =>
-    faultyDisk({ open: (path) => Promise.reject(new DiskError(kind, "open", path)) });
+    faultyDisk({ makeFolder: (path) => Promise.reject(new DiskError(kind, "make folder", path)) });
   const none = await runOne(exclusiveCheck, folder, refusing("exists"));
-  assert.deepEqual([none.verdict, none.finding], ["fail", "no contender could create a new file"]);
+  assert.deepEqual([none.verdict, none.finding], ["fail", "no contender could create a new name"]);
   const other = await runOne(exclusiveCheck, folder, refusing("permission"));
-  assert.equal(other.verdict, "fail");
-  assert.match(other.finding, /got an error other than EEXIST: open failed: permission$/);
-});
-
-folderTest("The exclusive-create check fails if a file does not contain its creator's data", async (folder) => {
-  const disk = faultyDisk({ readFile: () => Promise.resolve(new Uint8Array([9])) });
-  const { verdict, finding } = await runOne(exclusiveCheck, folder, disk);
-  assert.deepEqual([verdict, finding], ["fail", "a created file does not contain its creator's data"]);
+  assert.deepEqual([other.verdict, other.finding], ["fail", "make folder failed: permission"]);
 });

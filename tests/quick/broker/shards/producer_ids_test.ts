@@ -4,6 +4,7 @@ import { replaceFile } from "../../../../lib/volume/disk/atomic_replace.ts";
 import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
+import { withCollidingVerifiers } from "../../../support/volumes/colliding_verifiers.ts";
 import { replaceJson } from "../../../support/volumes/json_files.ts";
 import { HookedDisk } from "../../storage/support.ts";
 
@@ -103,6 +104,12 @@ Deno.test("Producer IDs are unique safe integers for every node ID, also past th
   const all = await Promise.all(brokers.flatMap((ids) => Array.from({ length: 1500 }, () => ids.next())));
   assert.deepEqual(all.filter((id) => !Number.isSafeInteger(id) || id < 0), []);
   assert.equal(new Set(all).size, all.length);
+});
+
+Deno.test("Two brokers get different shared producer IDs although O_EXCL succeeds for both, as it can on NFS", async () => {
+  const disk = withCollidingVerifiers(await newDisk(1));
+  const [first, second] = await Promise.all([10_001, 10_002].map((id) => new ProducerIds(disk, FOLDER, id).next()));
+  assert.notEqual(first, second);
 });
 
 Deno.test("No producer ID is repeated after the ID block file was emptied", async () => {

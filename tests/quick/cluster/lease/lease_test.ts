@@ -6,6 +6,7 @@ import {
   type LeaseOptions,
   parseLease,
 } from "../../../../lib/cluster/lease/lease.ts";
+import { LeaseMarks } from "../../../../lib/cluster/lease/lease_marks.ts";
 import { LeaseWatch } from "../../../../lib/cluster/lease/lease_watch.ts";
 import { replaceFile } from "../../../../lib/volume/disk/atomic_replace.ts";
 import type { Disk } from "../../../../lib/volume/disk/disk.ts";
@@ -13,6 +14,7 @@ import { createMarker } from "../../../../lib/volume/disk/marker_file.ts";
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
+import { withCollidingVerifiers } from "../../../support/volumes/colliding_verifiers.ts";
 import { parseUnchecked, replaceJson } from "../../../support/volumes/json_files.ts";
 import { HookedDisk } from "../../storage/support.ts";
 
@@ -311,6 +313,12 @@ Deno.test("Exactly one of many concurrent candidates wins each epoch, in any ord
   assert.equal((await world.content()).epoch, 1);
 });
 
+Deno.test("Only one candidate claims an epoch although O_EXCL succeeds for all, as it can on NFS", async () => {
+  const world = await World.make();
+  const claim = () => new LeaseMarks(withCollidingVerifiers(world.simulated), PATH).claim(1);
+  assert.deepEqual((await Promise.all([claim(), claim()])).sort(), [false, true]);
+});
+
 Deno.test("A dead candidate's claim is skipped after one lease duration", async () => {
   const world = await World.make();
   (await world.simulated.open(`${PATH}.1`, "create")).close();
@@ -322,7 +330,7 @@ Deno.test("A dead candidate's claim is skipped after one lease duration", async 
   assert.equal(outcome.now, "done");
   const lease = await acquiring;
   assert.equal(lease.epoch, 2);
-  const names = (await world.simulated.list("/data")).filter(({ isFile }) => isFile).map(({ name }) => name);
+  const names = (await world.simulated.list("/data")).map(({ name }) => name).filter((name) => !name.startsWith("."));
   assert.deepEqual(
     names,
     ["controller.lease", "controller.lease.2", "controller.lease.2.8000ms"],
