@@ -1,7 +1,7 @@
 /** Commands and brokers on volumes as they really are: with owners, modes, and entries of the storage system. */
 
 import assert from "node:assert/strict";
-import { readdirSync } from "node:fs";
+import { existsSync, readdirSync } from "node:fs";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { batchOf, fetchedValues, WireBroker } from "../../support/brokers/wire_broker.ts";
 import { kaasCommand } from "../../support/processes/broker_process.ts";
@@ -69,7 +69,12 @@ Deno.test("No file is world-accessible, and entries created by storage systems a
   assert.deepEqual(fetchedValues((await wire.fetch("t", 0)).records), ["kept"]);
   assert.equal(wire.broker.topicCount, 1);
   await assert.rejects(wire.createTopic(".snapshot"));
-  for (const path of planted) Deno.statSync(path);
+  // The restart has removed the claims of the first session. Entries in those folders must not have prevented that.
+  const oldClaims = ["brokers/0.json.1", "controller.lease.1"].map((name) => `${data}/__cluster/${name}/`);
+  assert.deepEqual(
+    planted.filter((path) => !existsSync(path)),
+    planted.filter((path) => oldClaims.some((claim) => path.startsWith(claim))),
+  );
   Deno.mkdirSync(`${data}/+/@eaDir/0`, { recursive: true });
   await realDisk.remove(`${data}/+`);
 });
