@@ -19,13 +19,14 @@ const ADVICE: readonly Advice[] = [
   { on: ["nfs"], text: "Mount with nfsvers=4.1 or later and hard, and export with sync." },
   {
     on: ["nfs"],
-    text: "Keep delegations off on the server (Linux: fs.leases-enable=0 in /etc/sysctl.conf), or mount with NFS 3. " +
+    text: "Keep delegations off on the server (Linux: fs.leases-enable=0 in /etc/sysctl.conf). " +
       "A dead machine's delegations block files for 90 s or more.",
   },
   {
     on: ["nfs"],
     after: CACHE_CHECKS,
-    text: "Do not mount with nocto. If the server's timestamps are coarse, as with NFS 3, use NFS 4.1.",
+    text:
+      "Do not mount with nocto. With NFS 3, clients miss changes if the server is older than Linux 6.13: use NFS 4.1.",
   },
   {
     on: ["ceph", "fuse"],

@@ -6,6 +6,7 @@
  * consistency). Listing a folder shows its current names, and ends any caching of what those names lead to.
  */
 
+import { settleAll } from "../../base/async/settle_all.ts";
 import { counted } from "../../base/counted.ts";
 import { replaceFile } from "../../volume/disk/atomic_replace.ts";
 import { isGone } from "../../volume/disk/disk.ts";
@@ -22,6 +23,7 @@ import {
 import { contentOf, versionOf } from "./content.ts";
 
 const LEAST_ROUNDS = 20;
+const CONCURRENT_FILES = 4;
 
 export const closeToOpenCheck: Check = {
   name: "close-to-open",
@@ -144,15 +146,29 @@ export const removedFolderCheck: Check = {
   },
 };
 
+/**
+ * Changes several names at once. An NFS 3 client keeps a listing until the folder's timestamp changes. If the server's
+ * timestamps advance every 4 ms, a client that lists between changes at 1 ms and at 3 ms misses the second change. One
+ * change at a time would seldom show that.
+ */
 function listings(context: CheckContext, prefix: string): Promise<CheckOutcome> {
-  return names(context, "a file that was created or removed", async ({ own, other }, round) => {
-    const name = `${prefix}-${round}`;
-    const isListed = async () => (await other.disk.list(other.folder)).some((entry) => entry.name === name);
-    await isListed();
-    await createMarker(own.disk, `${own.folder}/${name}`);
-    const appeared = await delayUntil(context, isListed).finally(() => own.disk.remove(`${own.folder}/${name}`));
-    return appeared === 0 ? await delayUntil(context, async () => !await isListed()) : appeared;
+  return names(context, "a file that was created or removed", async (_, round) => {
+    // A slow volume has time for only two rounds, so those rounds change a single name.
+    const length = round <= 2 ? 1 : CONCURRENT_FILES;
+    const files = Array.from({ length }, (_, i) => `${prefix}-${round}-${i}`);
+    const delays = await settleAll(files.map((name) => listingDelay(context, name)));
+    return delays.every((delayMs) => delayMs !== null) ? Math.max(...delays) : null;
   });
+}
+
+/** Creates and removes a file. Returns how many ms late the other view lists either change, or null on timeout. */
+async function listingDelay(context: CheckContext, name: string): Promise<number | null> {
+  const { own, other } = context;
+  const isListed = async () => (await other.disk.list(other.folder)).some((entry) => entry.name === name);
+  await isListed();
+  await createMarker(own.disk, `${own.folder}/${name}`);
+  const appeared = await delayUntil(context, isListed).finally(() => own.disk.remove(`${own.folder}/${name}`));
+  return appeared === 0 ? await delayUntil(context, async () => !await isListed()) : appeared;
 }
 
 /** Runs rounds of a name change. `change` returns the visibility delay in ms, or null on timeout. */

@@ -11,10 +11,10 @@ import {
   survivesLossOf,
 } from "./failure_cases.ts";
 import { queuesMove, topicsComeBack } from "./healthy_cases.ts";
-import { checkVolumeOnVersion4, labTest, LONG_LEASE_SECONDS, staleCaches } from "./suite.ts";
+import { checkVolumePasses, labTest, LONG_LEASE_SECONDS, staleCaches } from "./suite.ts";
 
 labTest("NFS with the default mount options", { leaseSeconds: LONG_LEASE_SECONDS }, {
-  ...checkVolumeOnVersion4,
+  ...checkVolumePasses,
   "only sealed segments are delegated, and only for a moment": onlySealedSegmentsAreDelegated,
   ...staleCaches,
   "an undeleted, restored or cloned topic has the right records": topicsComeBack,

@@ -2,22 +2,29 @@
 
 import assert from "node:assert/strict";
 import { checkAsPair } from "./healthy_cases.ts";
-import { checkVolumeOnVersion4, labTest, LONG_LEASE_SECONDS, openHandles, powerCut, staleCaches } from "./suite.ts";
+import { checkVolumePasses, labTest, LONG_LEASE_SECONDS, openHandles, powerCut, staleCaches } from "./suite.ts";
 
 // This option only removes a cache, so it can hide stale data, but not cause any.
 labTest("NFS with actimeo=0", { mount: "nfsvers=4.1,actimeo=0", leaseSeconds: LONG_LEASE_SECONDS }, {
-  ...checkVolumeOnVersion4,
+  ...checkVolumePasses,
   ...powerCut,
 });
 
 // The server of NFS 3 does not know which files are open, and clients validate their caches by timestamps.
-labTest("NFS 3", { mount: "nfsvers=3" }, {
-  async "check-volume confirms the assumptions of the fence"({ lab }) {
-    const { checks } = await checkAsPair(lab);
-    const judged = checks.filter(({ name }) => name === "folder-removed" || name === "folder-renamed");
-    assert.deepEqual(judged.map(({ verdict }) => verdict), ["pass", "pass"], JSON.stringify(judged));
-  },
+labTest("NFS 3 with a current Linux server", { mount: "nfsvers=3", kernel: "current", delegations: "off" }, {
+  ...checkVolumePasses,
   ...openHandles,
   ...staleCaches,
   ...powerCut,
+});
+
+labTest("NFS 3 with the coarse timestamps of Linux 6.1", { mount: "nfsvers=3", clients: 2 }, {
+  async "check-volume finds the stale listings each time"({ lab }) {
+    for (let run = 0; run < 3; run++) {
+      const { usable, verdict, advice } = await checkAsPair(lab);
+      assert.equal(usable, false, verdict);
+      assert.match(verdict, /listing-visible/);
+      assert.match(advice.join(), /older than Linux 6\.13/);
+    }
+  },
 });

@@ -7,11 +7,11 @@ import { survivesServerReboots } from "./failure_cases.ts";
 import { checkAsPair } from "./healthy_cases.ts";
 import { MOUNT } from "./lab/lab.ts";
 import { kaasInGuest, TIMEOUT_MS } from "./lab/lab_cluster.ts";
-import { checkVolumeOnVersion4, labTest, LONG_LEASE_SECONDS, openHandles, powerCut, staleCaches } from "./suite.ts";
+import { checkVolumePasses, labTest, LONG_LEASE_SECONDS, openHandles, powerCut, staleCaches } from "./suite.ts";
 
 const current = { kernel: "current", leaseSeconds: LONG_LEASE_SECONDS } as const;
 const cases = {
-  ...checkVolumeOnVersion4,
+  ...checkVolumePasses,
   ...openHandles,
   ...staleCaches,
   ...powerCut,

@@ -43,7 +43,7 @@ export const staleCaches: Cases = {
     survivesRevocationOf(cluster, await cluster.plainBroker()),
 };
 
-export const checkVolumeOnVersion4: Cases = {
+export const checkVolumePasses: Cases = {
   async "check-volume passes on two machines, with the assumptions of the fence"({ lab }) {
     const { checks, advice } = await checkAsPair(lab);
     // The waits depend on the speed of this machine.
