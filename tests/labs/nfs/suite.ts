@@ -53,6 +53,11 @@ export const checkVolumePasses: Cases = {
   },
 };
 
+/** Only a current Linux server grants write delegations, and only with NFS 4. */
+function hasWriteDelegations({ kernel, server, delegations, mount }: LabOptions): boolean {
+  return kernel === "current" && server !== "ganesha" && delegations !== "off" && mount !== "nfsvers=3";
+}
+
 /** Registers a test that starts a lab and runs the cases in turn. `more` holds further settings of the brokers. */
 export function labTest(name: string, options: LabOptions, cases: Cases, more = {}): void {
   const chosen = chosenCases(cases);
@@ -64,8 +69,7 @@ export function labTest(name: string, options: LabOptions, cases: Cases, more = 
         await cluster.start();
         await labCase(cluster);
         for (const { logs } of cluster.brokers) assert.doesNotMatch(logs, /unexpected failure|cannot be accepted/);
-        const hasWriteDelegations = options.kernel && !options.server && !options.delegations;
-        if (!hasWriteDelegations) {
+        if (!hasWriteDelegations(options)) {
           for (const { logs } of cluster.brokers) assert.doesNotMatch(logs, /write delegations/);
         }
       },
