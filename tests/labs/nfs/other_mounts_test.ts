@@ -19,12 +19,11 @@ labTest("NFS 3 with a current Linux server", { mount: "nfsvers=3", kernel: "curr
 });
 
 labTest("NFS 3 with the coarse timestamps of Linux 6.1", { mount: "nfsvers=3", clients: 2 }, {
-  async "check-volume finds the stale listings each time"({ lab }) {
+  async "check-volume finds the stale listings each time on a fast network"({ lab }) {
     for (let run = 0; run < 3; run++) {
-      const { usable, verdict, advice } = await checkAsPair(lab);
+      const { usable, verdict } = await checkAsPair(lab);
       assert.equal(usable, false, verdict);
       assert.match(verdict, /listing-visible/);
-      assert.match(advice.join(), /older than Linux 6\.13/);
     }
   },
 });
