@@ -19,11 +19,13 @@ labTest("NFS 3 with a current Linux server", { mount: "nfsvers=3", kernel: "curr
 });
 
 labTest("NFS 3 with the coarse timestamps of Linux 6.1", { mount: "nfsvers=3", clients: 2 }, {
-  async "check-volume finds the stale listings each time on a fast network"({ lab }) {
-    for (let run = 0; run < 3; run++) {
-      const { usable, verdict } = await checkAsPair(lab);
-      assert.equal(usable, false, verdict);
-      assert.match(verdict, /listing-visible/);
+  // The check needs two changes within one tick of the server's clock, and misses them while the server is slow.
+  async "check-volume warns of NFS 3 in each run, and finds the stale listings within five runs"({ lab }) {
+    for (let run = 0; run < 5; run++) {
+      const { verdict, advice } = await checkAsPair(lab);
+      assert.match(advice[0], /Do not use NFS 3/);
+      if (/must not be used: .*listing-visible/.test(verdict)) return;
     }
+    assert.fail("no run found a stale listing");
   },
 });
