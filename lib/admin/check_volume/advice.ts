@@ -16,18 +16,10 @@ interface Advice {
 const CACHE_CHECKS = /-visible$|^folder-|^close-to-open$|^append$/;
 
 const ADVICE: readonly Advice[] = [
-  // A client misses a change if it lists a folder between two changes in one tick of the server's clock. Each client
-  // changes a folder once per round trip, so with a tick of 4 ms and round trips of 5 ms that takes three machines, and
-  // the checks have two. kaas cannot read `/proc`, and so does not know the version of the mount.
-  {
-    on: ["nfs"],
-    text: "Do not use NFS 3 if the server is older than Linux 6.13, even if all checks pass: clients miss changes, " +
-      'and a slow network hides that from the checks. "nfsstat -m" shows the version of a mount.',
-  },
   { on: ["nfs"], text: "Mount with nfsvers=4.1 or later and hard, and export with sync." },
   {
     on: ["nfs"],
-    text: "Keep delegations off on the server (Linux: fs.leases-enable=0 in /etc/sysctl.conf). " +
+    text: "Keep delegations off on the server (Linux: fs.leases-enable=0 in /etc/sysctl.conf), or mount with NFS 3. " +
       "A dead machine's delegations block files for 90 s or more.",
   },
   { on: ["nfs"], after: CACHE_CHECKS, text: "Do not mount with nocto." },

@@ -23,6 +23,7 @@ import { failedLatency, type Latency, measure, type Measurement, measurements } 
 import { delegationsCheck, deletionCheck, freeSpaceCheck, lockCheck, replacementCheck } from "./machine_checks.ts";
 import { renameCheck } from "./rename_check.ts";
 import {
+  claimCheck,
   closeToOpenCheck,
   listingCheck,
   removedFolderCheck,
@@ -106,6 +107,7 @@ export async function checkVolume(options: VolumeCheckOptions): Promise<VolumeRe
     renamedCheck,
     listingCheck,
     topListingCheck(options, second ?? options, base),
+    claimCheck,
     renamedFolderCheck,
     removedFolderCheck,
     ...[

@@ -3,12 +3,13 @@
  * files, and folder listings. Before each change, the other view reads the old state to fill its cache.
  *
  * kaas relies on two rules, so any delay is a failure. Opening a file shows its current content (close-to-open
- * consistency). Listing a folder shows its current names, and ends any caching of what those names lead to.
+ * consistency). Listing a folder shows its names as of the last `syncFolder` or later, and ends any caching of what
+ * those names lead to.
  */
 
-import { settleAll } from "../../base/async/settle_all.ts";
 import { counted } from "../../base/counted.ts";
 import { replaceFile } from "../../volume/disk/atomic_replace.ts";
+import { createClaim } from "../../volume/disk/claim.ts";
 import { isGone } from "../../volume/disk/disk.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
 import {
@@ -23,7 +24,6 @@ import {
 import { contentOf, versionOf } from "./content.ts";
 
 const LEAST_ROUNDS = 20;
-const CONCURRENT_FILES = 4;
 
 export const closeToOpenCheck: Check = {
   name: "close-to-open",
@@ -91,6 +91,21 @@ export function topListingCheck(own: MountView, other: MountView, prefix: string
   };
 }
 
+/** Fences, leases and the change lock do not sync their claims. Each rival makes its own claim, and then lists. */
+export const claimCheck: Check = {
+  name: "claim-visible",
+  meaning: "Two brokers could both believe that they own a partition or hold a lock.",
+  timeFraction: 0,
+  run: (context) =>
+    names(context, "the earlier of two claims", async ({ own, other }, round) => {
+      const earlier = `earlier-${round}`;
+      await isListed(other, earlier);
+      await createClaim(own.disk, `${own.folder}/${earlier}`);
+      await createClaim(other.disk, `${other.folder}/later-${round}`);
+      return await delayUntil(context, () => isListed(other, earlier));
+    }),
+};
+
 export const renamedFolderCheck: Check = {
   name: "folder-renamed",
   meaning: "After a topic was deleted and created again, a broker could write to the deleted topic.",
@@ -104,6 +119,7 @@ export const renamedFolderCheck: Check = {
         await writeNew(disk, `${folder}/next/id`, contentOf(round));
         if (round > 1) await disk.rename(`${folder}/topic`, `${folder}/deleted-${round}`);
         await disk.rename(`${folder}/next`, `${folder}/topic`);
+        await disk.syncFolder(folder);
         return await delayUntil(
           context,
           () => other.disk.refresh(other.folder).then(() => sees(other, "topic/id", round)),
@@ -146,29 +162,25 @@ export const removedFolderCheck: Check = {
   },
 };
 
-/**
- * Changes several names at once. An NFS 3 client keeps a listing until the folder's timestamp changes. If the server's
- * timestamps advance every 4 ms, a client that lists between changes at 1 ms and at 3 ms misses the second change. One
- * change at a time would seldom show that.
- */
 function listings(context: CheckContext, prefix: string): Promise<CheckOutcome> {
-  return names(context, "a file that was created or removed", async (_, round) => {
-    // A slow volume has time for only two rounds, so those rounds change a single name.
-    const length = round <= 2 ? 1 : CONCURRENT_FILES;
-    const files = Array.from({ length }, (_, i) => `${prefix}-${round}-${i}`);
-    const delays = await settleAll(files.map((name) => listingDelay(context, name)));
-    return delays.every((delayMs) => delayMs !== null) ? Math.max(...delays) : null;
+  return names(context, "a file that was created or removed", async ({ own: { disk, folder }, other }, round) => {
+    const name = `${prefix}-${round}`;
+    await isListed(other, name);
+    await createMarker(disk, `${folder}/${name}`);
+    try {
+      await disk.syncFolder(folder);
+      const appeared = await delayUntil(context, () => isListed(other, name));
+      if (appeared !== 0) return appeared;
+    } finally {
+      await disk.remove(`${folder}/${name}`);
+    }
+    await disk.syncFolder(folder);
+    return await delayUntil(context, async () => !await isListed(other, name));
   });
 }
 
-/** Creates and removes a file. Returns how many ms late the other view lists either change, or null on timeout. */
-async function listingDelay(context: CheckContext, name: string): Promise<number | null> {
-  const { own, other } = context;
-  const isListed = async () => (await other.disk.list(other.folder)).some((entry) => entry.name === name);
-  await isListed();
-  await createMarker(own.disk, `${own.folder}/${name}`);
-  const appeared = await delayUntil(context, isListed).finally(() => own.disk.remove(`${own.folder}/${name}`));
-  return appeared === 0 ? await delayUntil(context, async () => !await isListed()) : appeared;
+async function isListed({ disk, folder }: MountView, name: string): Promise<boolean> {
+  return (await disk.list(folder)).some((entry) => entry.name === name);
 }
 
 /** Runs rounds of a name change. `change` returns the visibility delay in ms, or null on timeout. */

@@ -104,8 +104,9 @@ export interface Disk {
   /** Opens a file. @throws {DiskError} */
   open(path: string, mode: OpenMode, hints?: OpenHints): Promise<FileHandle>;
   /**
-   * Lists a folder, sorted by name, with the changes of other machines (close-to-open consistency). Other calls may
-   * resolve a name from a cache, until its folder is listed.
+   * Lists a folder, sorted by name. The listing has each change by another machine that was followed by a `syncFolder`,
+   * or by a change of this machine to the folder. Other calls may resolve a name from a cache, until its folder is
+   * listed.
    * @throws {DiskError}
    */
   list(path: string): Promise<Entry[]>;
@@ -130,7 +131,7 @@ export interface Disk {
   link(from: string, to: string): Promise<void>;
   /** Removes a file or, with `recursive`, a folder and all in it. @throws {DiskError} `"not-found"` among others */
   remove(path: string, options?: { recursive?: boolean }): Promise<void>;
-  /** Makes the names in a folder durable (fsync of the folder). */
+  /** Makes the names in a folder durable (fsync of the folder), and visible to other machines. */
   syncFolder(path: string): Promise<void>;
   /** Returns the size of the volume at `path`. */
   space(path: string): Promise<VolumeSpace>;

@@ -36,6 +36,7 @@ import {
 import { type FileSystem, fileSystemOf } from "./file_system.ts";
 import { isForeignEntry } from "./foreign_entries.ts";
 import { openUndelegated, readUndelegated, returnDelegation, WriteOnlyDescriptor } from "./nfs_delegations.ts";
+import { advanceChangeTime } from "./nfs_timestamps.ts";
 import { asDiskError, systemCodeOf } from "./system_errors.ts";
 import { VolumeOwner } from "./volume_owner.ts";
 
@@ -273,9 +274,9 @@ export const realDisk: Disk = {
     // Windows cannot open a folder as a file.
     if (IS_WINDOWS) return;
     try {
-      // Skip the fsync on NFS, whose server makes creates, renames and removals durable before it replies. If all file
-      // systems are local, skip `lookUp` too: the change being synced has just put the path into the kernel's cache.
-      if (!hasSeenOnlyLocal() && (await lookUp(path)).fileSystem === "nfs") return;
+      // NFS needs no fsync, as its server makes creates, renames and removals durable before it replies. If all file
+      // systems are local, skip `lookUp`: the change being synced has just put the path into the kernel's cache.
+      if (!hasSeenOnlyLocal() && (await lookUp(path)).fileSystem === "nfs") return await advanceChangeTime(path);
       const folder = await Deno.open(path, { read: true });
       try {
         await folder.sync();

@@ -24,6 +24,8 @@ export interface LabOptions {
   readonly server?: "ganesha";
   /** For Linux's server, which grants delegations by default. */
   readonly delegations?: "off";
+  /** Gives the export timestamps of whole seconds. By default, they advance with the ticks of the server's kernel. */
+  readonly timestamps?: "seconds";
 }
 
 type Environment = Record<string, string>;
@@ -70,7 +72,7 @@ export class Lab implements AsyncDisposable {
   ) {}
 
   static async up(options: LabOptions = {}): Promise<Lab> {
-    const { clients = 3, mount, disk, memory, leaseSeconds, kernel, server, delegations } = options;
+    const { clients = 3, mount, disk, memory, leaseSeconds, kernel, server, delegations, timestamps } = options;
     const env = {
       NFS_LAB: crypto.randomUUID().slice(0, 8),
       // Hides the guests from the test runner's signals: a guest's kernel traces its processes, and they must not stop.
@@ -81,6 +83,7 @@ export class Lab implements AsyncDisposable {
       ...kernel && { NFS_LAB_KERNEL: kernel },
       ...server && { NFS_LAB_SERVER: server },
       ...delegations && { NFS_LAB_DELEGATIONS: "0" },
+      ...timestamps && { NFS_LAB_TIMESTAMPS: timestamps },
       ...leaseSeconds && { NFS_LAB_LEASE: String(leaseSeconds) },
     };
     const args = ["sh", "-c", 'cat; "$0" down', script];

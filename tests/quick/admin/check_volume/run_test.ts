@@ -107,10 +107,3 @@ folderTest(
     assert.doesNotMatch(report.advice.join(), /NFS/);
   },
 );
-
-folderTest("check-volume warns of NFS 3 also if both mounts saw each change", async (folder) => {
-  const second = { disk: realDisk, folder, sharesCache: false };
-  const report = await checkAll(folder, { fileSystem: "nfs", second });
-  assert.equal(report.checks.find(({ name }) => name === "listing-visible")?.verdict, "pass");
-  assert.match(report.advice[0], /Do not use NFS 3 .* older than Linux 6\.13/);
-});

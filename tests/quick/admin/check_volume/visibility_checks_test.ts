@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import {
+  claimCheck,
   closeToOpenCheck,
   listingCheck,
   removedFolderCheck,
@@ -10,7 +11,7 @@ import { type Disk, DiskError, type Entry } from "../../../../lib/volume/disk/di
 import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
 import { faultyDisk, folderTest, runOne } from "./support.ts";
 
-const checks = [closeToOpenCheck, renamedCheck, listingCheck, renamedFolderCheck, removedFolderCheck];
+const checks = [closeToOpenCheck, renamedCheck, listingCheck, claimCheck, renamedFolderCheck, removedFolderCheck];
 
 folderTest("The visibility checks pass on a local folder", async (folder) => {
   for (const check of checks) {
@@ -55,7 +56,7 @@ folderTest("The close-to-open check fails if an open sees stale content, however
 });
 
 folderTest("The rename and listing checks fail if the other mount sees a name late or never", async (folder) => {
-  for (const check of [renamedCheck, listingCheck, renamedFolderCheck]) {
+  for (const check of [renamedCheck, listingCheck, claimCheck, renamedFolderCheck]) {
     const own = `${folder}/${check.name}`;
     await Deno.mkdir(own);
     const late = await runOne(check, own, realDisk, forgetful(3));
