@@ -44,7 +44,7 @@ Deno.test("check-volume --json prints one object with a fixed set of keys and ch
     ]);
     assert.deepEqual(report.checks.map((one: { name: string }) => one.name), [
       ...["writable", "client-waits", "atomic-rename", "exclusive-create", "fsync", "close-to-open", "rename-visible"],
-      ...["listing-visible", "top-listing-visible", "folder-renamed", "folder-removed"],
+      ...["listing-visible", "top-listing-visible", "claim-visible", "folder-renamed", "folder-removed"],
       ...["append", "delete-while-open", "replace-while-open", "hard-links", "file-names", "locks", "free-space"],
     ]);
     assert.deepEqual(report.latencies.map((one: { name: string }) => one.name), [
