@@ -9,4 +9,15 @@ labTest("NFS with actimeo=0", { mount: "nfsvers=4.1,actimeo=0", leaseSeconds: LO
 });
 
 // The server of NFS 3 does not know which files are open, and clients validate their caches by timestamps.
-labTest("NFS 3", { mount: "nfsvers=3" }, { ...checkVolumePasses, ...openHandles, ...staleCaches, ...powerCut });
+labTest("NFS 3 with a current Linux server", { mount: "nfsvers=3", kernel: "current" }, {
+  ...checkVolumePasses,
+  ...openHandles,
+  ...staleCaches,
+  ...powerCut,
+});
+
+labTest("NFS 3 with the coarse timestamps of Linux 6.1", { mount: "nfsvers=3" }, {
+  ...checkVolumePasses,
+  ...staleCaches,
+  ...powerCut,
+});
