@@ -9,8 +9,14 @@ import { changesReachAllBrokers, checkAsPair } from "./healthy_cases.ts";
 import { MOUNT } from "./lab/lab.ts";
 import { type Cases, labTest } from "./suite.ts";
 
-/** The capability lets the user read the guest's copy of kaas. The NFS server does not learn of it. */
-const NOBODY = ["setpriv", "--reuid=65534", "--inh-caps=+dac_override", "--ambient-caps=+dac_override"];
+/**
+ * The capability lets the user read the guest's copy of kaas, and the secure bit makes access(2) honor the capability. The
+ * NFS server learns of neither.
+ */
+const NOBODY = [
+  ...["setpriv", "--reuid=65534", "--securebits=+no_setuid_fixup"],
+  ...["--inh-caps=+dac_override", "--ambient-caps=+dac_override"],
+];
 
 const cases: Cases = {
   "changed settings, ACLs and users reach all brokers": changesReachAllBrokers,
