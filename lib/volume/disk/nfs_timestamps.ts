@@ -9,37 +9,33 @@
  * One client cannot tell whether its server has that flaw, so kaas advances the ctime on every NFS server.
  */
 
-import { systemClock, until } from "../../base/clock.ts";
+import { setTimeout as sleep } from "node:timers/promises";
 import { temporaryFileName } from "../../partition_state.ts";
 import { asDiskError } from "./system_errors.ts";
 
-/** The usual tick of Linux's clock for timestamps. */
-const TICK_MS = 4;
-/** The coarsest timestamps have whole seconds. A server that never advances them must not block its callers for ever. */
-const TIMEOUT_MS = 2000;
+/** The longest tick of Linux's clock for timestamps. Deno reports a ctime in whole seconds, so kaas cannot watch for the tick. */
+const TICK_MS = 10;
 
 /**
- * Touches a folder until its ctime is later than that of this machine's last change to it. Gives up on a full volume,
- * so that space can still be freed.
+ * Gives a folder a later ctime than its changes so far. Does nothing if the volume is too full, so that space can still be
+ * freed, or if this user may not write to the folder, and so has not changed it.
  * @throws the system error
  */
 export async function advanceChangeTime(folder: string): Promise<void> {
-  const { ctime, mtime } = await Deno.stat(folder);
-  const hasAdvanced = async () => {
-    await touch(folder, mtime!);
-    return (await Deno.stat(folder)).ctime?.getTime() !== ctime?.getTime();
-  };
+  await sleep(TICK_MS);
   try {
-    await until(systemClock, hasAdvanced, { intervalMs: TICK_MS, timeoutMs: TIMEOUT_MS });
+    await touch(folder);
   } catch (error) {
-    if (asDiskError("touch", folder, error).kind !== "no-space") throw error;
+    const { kind } = asDiskError("touch", folder, error);
+    if (kind !== "no-space" && kind !== "permission") throw error;
   }
 }
 
 /** Has the server set the folder's ctime to the present. */
-async function touch(folder: string, mtime: Date): Promise<void> {
+async function touch(folder: string): Promise<void> {
   try {
-    await Deno.utime(folder, new Date(), mtime);
+    const now = new Date();
+    await Deno.utime(folder, now, now);
   } catch (error) {
     if (!(error instanceof Deno.errors.PermissionDenied)) throw error;
     // Only the owner may set times, and the root of a volume often belongs to another user.
