@@ -39,12 +39,16 @@ import {
   isGone,
   type OpenHints,
   type ReadOnlyDisk,
+  type SyncHints,
 } from "./disk/disk.ts";
 
 /** `.owner.<role>.<topic id>.<epoch>.<writer>-<n>` */
 const OWNER_NAME = /^\.owner\.([\w-]+)\.([^.]*)\.(\d+)\.\w+-\w+$/;
 /** `.<target>.<role>.<writer>-<n>.tmp` */
 const TEMPORARY_NAME = /^\..*\.([\w-]+)\.\w+-\w+\.tmp$/;
+
+/** The role in which a partition's folders are fenced. */
+export const LEADER_ROLE = "leader";
 
 /** How often a removal lists its folder again before giving up. A stale cached listing could show a name for ever. */
 const MAX_ROUNDS = 100;
@@ -334,9 +338,12 @@ export class Fence implements AsyncDisposable {
     return this.#disk.remove(path).catch(ignoreGone);
   }
 
-  /** Makes the folder's names durable. */
-  sync(): Promise<void> {
-    return this.#own.explaining(this.#disk.syncFolder(this.folder));
+  /**
+   * Makes the folder's names durable, and visible to other machines. A partition's leader skips the latter by default: a
+   * failover syncs thousands of folders, and the next leader sees all names anyway, because its fence changes the folder.
+   */
+  sync({ skipsVisibility = this.#role === LEADER_ROLE }: SyncHints = {}): Promise<void> {
+    return this.#own.explaining(this.#disk.syncFolder(this.folder, { skipsVisibility }));
   }
 
   /** Ends the ownership. Never throws: the next owner removes what remains. */

@@ -17,11 +17,10 @@ import type { Clock } from "../../base/clock.ts";
 import type { DataFolders } from "../../cluster/topics/data_folders.ts";
 import { SIDE_FILES, walPointerName } from "../../partition_state.ts";
 import { readPartitionFolder } from "../../storage/takeover/partition_folder.ts";
-import { LEADER_ROLE } from "../../storage/takeover/takeover.ts";
 import { replayWal } from "../../storage/takeover/wal_replay.ts";
 import { WalReader } from "../../storage/wal/wal_reader.ts";
 import { type Disk, DiskError, type Entry, ignoreDiskError, ignoreNotFound } from "../../volume/disk/disk.ts";
-import { Fence } from "../../volume/fence.ts";
+import { Fence, LEADER_ROLE } from "../../volume/fence.ts";
 
 export interface FolderMoveOptions {
   readonly disk: Disk;

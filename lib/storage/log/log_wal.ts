@@ -251,7 +251,8 @@ export class LogWal implements WalLog {
       if (address === null || this.#isLeaving) return this.refused();
       this.#pointerPath = `${folder}/${walPointerName({ ...address, epoch, logId: this.id })}`;
       await fence.create(this.#pointerPath);
-      await fence.sync();
+      // Another broker may sweep this WAL after a crash, and drops the entries of a partition in which it lists no pointer.
+      await fence.sync({ skipsVisibility: false });
     } catch (error) {
       return this.fail(error);
     }

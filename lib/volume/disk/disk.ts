@@ -69,6 +69,12 @@ export interface OpenHints {
   readonly finalPath?: string;
 }
 
+/** What a sync of a folder may leave out. */
+export interface SyncHints {
+  /** Whether the names need only be durable. Making them visible takes 10 ms on NFS; see `nfs_timestamps.ts`. */
+  readonly skipsVisibility?: boolean;
+}
+
 /**
  * An open file. Operations on one handle run sequentially, in call order; open a second handle to avoid waiting for a
  * write or sync. Any use after `close` throws {@link DiskError} `"closed"`.
@@ -132,7 +138,7 @@ export interface Disk {
   /** Removes a file or, with `recursive`, a folder and all in it. @throws {DiskError} `"not-found"` among others */
   remove(path: string, options?: { recursive?: boolean }): Promise<void>;
   /** Makes the names in a folder durable (fsync of the folder), and visible to other machines. */
-  syncFolder(path: string): Promise<void>;
+  syncFolder(path: string, hints?: SyncHints): Promise<void>;
   /** Returns the size of the volume at `path`. */
   space(path: string): Promise<VolumeSpace>;
 }

@@ -222,7 +222,7 @@ export function threadDisk(thread: DiskThread, logThread = thread): DiskPool {
     rename: (from, to) => thread.call("rename", from, [from, to]),
     link: (from, to) => thread.call("link", from, [from, to]),
     remove: (path, options) => thread.call("remove", path, [path, options]),
-    syncFolder: (path) => thread.call("syncFolder", path),
+    syncFolder: (path, hints) => thread.call("syncFolder", path, [path, hints]),
     space: (path) => thread.call("space", path),
   };
 }

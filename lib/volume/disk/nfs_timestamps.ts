@@ -40,7 +40,7 @@ async function touch(folder: string): Promise<void> {
     if (!(error instanceof Deno.errors.PermissionDenied)) throw error;
     // Only the owner may set times, and the root of a volume often belongs to another user.
     const temporary = `${folder}/${temporaryFileName("touch", `${crypto.randomUUID().slice(0, 8)}-0`)}`;
-    await Deno.mkdir(temporary);
+    await Deno.writeFile(temporary, new Uint8Array());
     await Deno.remove(temporary);
   }
 }

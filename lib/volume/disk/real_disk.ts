@@ -31,6 +31,7 @@ import {
   type FileStat,
   type OpenHints,
   type OpenMode,
+  type SyncHints,
   type VolumeSpace,
 } from "./disk.ts";
 import { type FileSystem, fileSystemOf } from "./file_system.ts";
@@ -270,13 +271,16 @@ export const realDisk: Disk = {
     }
   },
 
-  async syncFolder(path: string): Promise<void> {
+  async syncFolder(path: string, hints: SyncHints = {}): Promise<void> {
     // Windows cannot open a folder as a file.
     if (IS_WINDOWS) return;
     try {
       // NFS needs no fsync, as its server makes creates, renames and removals durable before it replies. If all file
       // systems are local, skip `lookUp`: the change being synced has just put the path into the kernel's cache.
-      if (!hasSeenOnlyLocal() && (await lookUp(path)).fileSystem === "nfs") return await advanceChangeTime(path);
+      if (!hasSeenOnlyLocal() && (await lookUp(path)).fileSystem === "nfs") {
+        if (!hints.skipsVisibility) await advanceChangeTime(path);
+        return;
+      }
       const folder = await Deno.open(path, { read: true });
       try {
         await folder.sync();

@@ -20,6 +20,7 @@ import {
   type FileStat,
   type OpenHints,
   type OpenMode,
+  type SyncHints,
 } from "../disk/disk.ts";
 import type { DiskPool } from "../disk/disk_thread.ts";
 import { makeFolderBelow } from "../disk/make_folder_below.ts";
@@ -223,8 +224,8 @@ export class GuardedDisk implements Disk {
     return this.#call("remove", path, "refuse", (pool) => pool.remove(path, options));
   }
 
-  syncFolder(path: string): Promise<void> {
-    return this.#call("sync folder", path, "refuse", (pool) => pool.syncFolder(path), false);
+  syncFolder(path: string, hints?: SyncHints): Promise<void> {
+    return this.#call("sync folder", path, "refuse", (pool) => pool.syncFolder(path, hints), false);
   }
 
   space(path: string): ReturnType<Disk["space"]> {

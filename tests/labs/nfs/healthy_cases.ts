@@ -33,12 +33,9 @@ async function becomes<T>(read: () => Promise<T>, expected: T): Promise<void> {
     .finally(() => assert.deepEqual(actual, expected));
 }
 
-/** Runs `check-volume` on two machines. Its checks include the assumptions of the fence. `wrapper` starts the command. */
-export async function checkAsPair(
-  { clients: [first, second] }: Lab,
-  wrapper: readonly string[] = [],
-): Promise<VolumeReport> {
-  const command = [...wrapper, ...kaasInGuest(), "admin", "check-volume", MOUNT];
+/** Runs `check-volume` on two machines. Its checks include the assumptions of the fence. */
+export async function checkAsPair({ clients: [first, second] }: Lab): Promise<VolumeReport> {
+  const command = [...kaasInGuest(), "admin", "check-volume", MOUNT];
   const serving = outputOf(second.spawn(...command, `--serve=${second.host}:7000`));
   // If the check fails, the peer ends with the lab. Its unhandled rejection would cancel the tests that follow.
   serving.catch(() => {});

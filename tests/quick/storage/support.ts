@@ -12,7 +12,6 @@ import type { AppendOutcome } from "../../../lib/storage/log/log_appender.ts";
 import { defaultLogConfig, type LogConfig } from "../../../lib/storage/log/log_config.ts";
 import type { ReadOutcome, ReadRequest } from "../../../lib/storage/log/log_reader.ts";
 import { PartitionLog, type TakeOverOptions } from "../../../lib/storage/partition_log.ts";
-import { LEADER_ROLE } from "../../../lib/storage/takeover/takeover.ts";
 import {
   type Disk,
   DiskError,
@@ -21,7 +20,7 @@ import {
   type OpenHints,
   type OpenMode,
 } from "../../../lib/volume/disk/disk.ts";
-import { Fence } from "../../../lib/volume/fence.ts";
+import { Fence, LEADER_ROLE } from "../../../lib/volume/fence.ts";
 import { isFencedRemoval, isOwnerName } from "../../support/volumes/fenced_names.ts";
 import { HandleRegistry } from "../../support/volumes/handle_registry.ts";
 import { parseUnchecked } from "../../support/volumes/json_files.ts";

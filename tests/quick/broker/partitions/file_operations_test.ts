@@ -6,7 +6,7 @@ import { CLEANER_CHECKPOINT_NAME, logFileName, parseWalPointer } from "../../../
 import { setBaseOffset } from "../../../../lib/protocol/records/batch.ts";
 import { WAL_LIMITS } from "../../../../lib/storage/wal/write_ahead_log.ts";
 import { replaceFile, writeSynced } from "../../../../lib/volume/disk/atomic_replace.ts";
-import type { FileHandle } from "../../../../lib/volume/disk/disk.ts";
+import type { FileHandle, SyncHints } from "../../../../lib/volume/disk/disk.ts";
 import { compactJson } from "../../../../lib/volume/disk/json_file.ts";
 import { openStorage } from "../../../support/brokers/broker_storage.ts";
 import { addTopic } from "../../../support/brokers/cluster_state.ts";
@@ -34,6 +34,8 @@ class World {
   readonly disk = new SimulatedDisk({ random: new SeededRandom(1), clock: this.clock });
   /** The brokers' calls, such as `sync /data/t/0/….log`. */
   calls: string[] = [];
+  /** The folders that were synced for other machines to see, which is slow on NFS. */
+  readonly visibleSyncs: string[] = [];
   #epoch = 0;
 
   constructor(readonly partitionCount = BUSY_PARTITIONS, readonly dataFolders = ["/data"]) {}
@@ -44,6 +46,7 @@ class World {
       intercept(target, async ({ name, args, proceed }) => {
         const call = `${name} ${ownPath ?? args[0]}`;
         this.calls.push(call);
+        if (name === "syncFolder" && !(args[1] as SyncHints)?.skipsVisibility) this.visibleSyncs.push(`${args[0]}`);
         await before(call);
         const result = await proceed();
         return name === "open" ? watched(result as FileHandle, (result as FileHandle).path) : result;
@@ -135,6 +138,19 @@ Deno.test("A failover makes exactly the documented file operations, and reads th
   await world.assertBudget("After a failover", () => next.first().openLog!.tidy());
   await next.write();
   assert.deepEqual(await offsetsOf(next.first().openLog!), [0, 1, 2]);
+});
+
+Deno.test("Of the syncs of a partition's folder, only that of a new WAL pointer is visible to other machines", async () => {
+  const world = new World();
+  const count = () => world.visibleSyncs.filter((folder) => folder === FOLDER).length;
+  await (await world.busyBroker()).crash();
+  assert.equal(count(), 1);
+  const next = await world.broker();
+  next.leadAll();
+  await next.open();
+  await next.first().openLog!.tidy();
+  await next.first().relinquish();
+  assert.equal(count(), 1);
 });
 
 Deno.test("A stop and a restart make exactly the documented file operations", async () => {

@@ -4,9 +4,8 @@ import { segmentStem } from "../../../../lib/partition_state.ts";
 import { buildEndTransactionMarker } from "../../../../lib/protocol/records/control.ts";
 import { buildBatch } from "../../../../lib/protocol/records/record.ts";
 import type { PartitionLog } from "../../../../lib/storage/partition_log.ts";
-import { LEADER_ROLE } from "../../../../lib/storage/takeover/takeover.ts";
 import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
-import { Fence } from "../../../../lib/volume/fence.ts";
+import { Fence, LEADER_ROLE } from "../../../../lib/volume/fence.ts";
 import { Bench, failing, offsetsOf, produce, rangesOf, read, storageTest } from "../support.ts";
 import { batchOf, clean, compacting, options, put, value } from "./support.ts";
 
