@@ -9,7 +9,7 @@
  * One client cannot tell whether its server has that flaw, so kaas advances the ctime on every NFS server.
  */
 
-import { setTimeout as sleep } from "node:timers/promises";
+import { sleep, systemClock } from "../../base/clock.ts";
 import { temporaryFileName } from "../../partition_state.ts";
 import { asDiskError } from "./system_errors.ts";
 
@@ -22,7 +22,7 @@ const TICK_MS = 10;
  * @throws the system error
  */
 export async function advanceChangeTime(folder: string): Promise<void> {
-  await sleep(TICK_MS);
+  await sleep(systemClock, TICK_MS);
   try {
     await touch(folder);
   } catch (error) {
