@@ -77,6 +77,8 @@ export async function proposeClusterId(disk: Disk, clusterFolder: string, cluste
   } catch (error) {
     if (!(error instanceof DiskError) || (error.kind !== "not-empty" && error.kind !== "exists")) throw error;
     await disk.remove(proposal, { recursive: true });
+    // An NFS client may keep its cached "no such name" until the parent is listed.
+    await disk.list(clusterFolder);
   }
   await disk.syncFolder(clusterFolder);
   return decodeURIComponent((await disk.list(folder))[0].name);

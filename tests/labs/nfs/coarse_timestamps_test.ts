@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { checkAsPair } from "./healthy_cases.ts";
-import { MOUNT } from "./lab/lab.ts";
+import { Lab, MOUNT } from "./lab/lab.ts";
 import type { LabCluster } from "./lab/lab_cluster.ts";
-import { type Cases, checkVolumePasses, labTest } from "./suite.ts";
+import { canRun, type Cases, checkVolumePasses, labTest } from "./suite.ts";
 
 /**
  * The capability lets the user read the guest's copy of kaas, and the secure bit makes access(2) honor the capability. The
@@ -43,10 +43,9 @@ const cases: Cases = {
 labTest("NFS 3 with the ticks of Linux 6.1", { mount: "nfsvers=3", clients: 2 }, cases);
 labTest("NFS-Ganesha with the ticks of Linux 6.1", { server: "ganesha", clients: 2, leaseSeconds: 60 }, cases);
 
-labTest("NFS 3 with timestamps of whole seconds", { mount: "nfsvers=3", clients: 2, timestamps: "seconds" }, {
-  async "check-volume refuses the volume, and names the timestamps"({ lab }) {
-    const { verdict, advice } = await checkAsPair(lab);
-    assert.match(verdict, /must not be used: .*listing-visible/);
-    assert.match(advice.join(), /timestamps/);
-  },
+Deno.test("check-volume refuses NFS 3 with timestamps of whole seconds", { ignore: !canRun }, async () => {
+  await using lab = await Lab.up({ mount: "nfsvers=3", clients: 2, timestamps: "seconds" });
+  const { verdict, advice } = await checkAsPair(lab);
+  assert.match(verdict, /must not be used: .*listing-visible/);
+  assert.match(advice.join(), /timestamps/);
 });
