@@ -23,7 +23,6 @@ const ADVICE: readonly Advice[] = [
       "A dead machine's delegations block files for 90 s or more.",
   },
   { on: ["nfs"], after: CACHE_CHECKS, text: "Do not mount with nocto." },
-  { on: ["nfs"], after: CACHE_CHECKS, text: "Export a file system whose timestamps advance at least every 10 ms." },
   {
     on: ["ceph", "fuse"],
     text:

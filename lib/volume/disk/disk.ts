@@ -71,7 +71,7 @@ export interface OpenHints {
 
 /** What a sync of a folder may leave out. */
 export interface SyncHints {
-  /** Whether the names need only be durable. Making them visible takes 10 ms on NFS; see `nfs_timestamps.ts`. */
+  /** Whether the names need only be durable. Making them visible takes several requests on NFS; see `nfs_timestamps.ts`. */
   readonly skipsVisibility?: boolean;
 }
 

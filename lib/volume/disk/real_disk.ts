@@ -37,7 +37,7 @@ import {
 import { type FileSystem, fileSystemOf } from "./file_system.ts";
 import { isForeignEntry } from "./foreign_entries.ts";
 import { openUndelegated, readUndelegated, returnDelegation, WriteOnlyDescriptor } from "./nfs_delegations.ts";
-import { advanceChangeTime } from "./nfs_timestamps.ts";
+import { advanceTimestamp } from "./nfs_timestamps.ts";
 import { asDiskError, systemCodeOf } from "./system_errors.ts";
 import { VolumeOwner } from "./volume_owner.ts";
 
@@ -278,7 +278,7 @@ export const realDisk: Disk = {
       // NFS needs no fsync, as its server makes creates, renames and removals durable before it replies. If all file
       // systems are local, skip `lookUp`: the change being synced has just put the path into the kernel's cache.
       if (!hasSeenOnlyLocal() && (await lookUp(path)).fileSystem === "nfs") {
-        if (!hints.skipsVisibility) await advanceChangeTime(path);
+        if (!hints.skipsVisibility) await advanceTimestamp(path);
         return;
       }
       const folder = await Deno.open(path, { read: true });

@@ -16,4 +16,4 @@ labTest("NFS 3 with a current Linux server", { mount: "nfsvers=3", kernel: "curr
   ...powerCut,
 });
 
-labTest("NFS 3 with Linux 6.1", { mount: "nfsvers=3" }, { ...staleCaches, ...powerCut });
+labTest("NFS 3 with Linux 6.1", { mount: "nfsvers=3" }, { ...checkVolumePasses, ...staleCaches, ...powerCut });

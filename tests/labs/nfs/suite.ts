@@ -11,8 +11,7 @@ import { LabCluster } from "./lab/lab_cluster.ts";
 
 export type Cases = Record<string, (cluster: LabCluster) => Promise<void>>;
 
-export const canRun =
-  isAvailable("root on Debian, for the NFS lab,", Deno.uid() === 0 && succeeds("apt-get", "--version")) &&
+const canRun = isAvailable("root on Debian, for the NFS lab,", Deno.uid() === 0 && succeeds("apt-get", "--version")) &&
   clientCommand("kafka-clients-4.4") !== null;
 
 const settings = {
