@@ -98,3 +98,10 @@ Deno.test("An entry that is listed without its type is looked up", () =>
     const entries = await realDisk.list(folder).finally(() => Deno.readDir = readDir);
     assert.deepEqual(entries, [{ name: "a.log", isFile: true, isFolder: false }]);
   }));
+
+Deno.test("The entry that an interrupted touch leaves is not listed, and does not keep its folder from being removed", () =>
+  withFolder(async (folder) => {
+    await Deno.mkdir(`${folder}/synced/.touch@kaas.0123abcd-0.tmp`, { recursive: true });
+    assert.deepEqual(await realDisk.list(`${folder}/synced`), []);
+    await realDisk.remove(`${folder}/synced`);
+  }));
