@@ -28,6 +28,8 @@ export const STANDBY_FOLDER = ".standby@kaas";
 export const TAILS_FOLDER = ".tails@kaas";
 /** A ballast file is named by this prefix and its broker's node id; see `isolation/ballast.ts`. */
 export const BALLAST_PREFIX = ".ballast@";
+/** Names the temporary entry that advances the timestamp of any folder on NFS; see `disk/nfs_timestamps.ts`. */
+export const TOUCH_NAME = "touch@kaas";
 /** Identifies an additional data folder. */
 export const FOLDER_IDENTITY = ".kaas-folder.json";
 /** A folder that exists while an import writes the data folder. */

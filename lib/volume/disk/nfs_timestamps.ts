@@ -14,8 +14,8 @@
 
 import { systemClock, until } from "../../base/clock.ts";
 import { temporaryFileName } from "../../partition_state.ts";
+import { TOUCH_NAME } from "../layout.ts";
 import type { DiskErrorKind } from "./disk.ts";
-import { TOUCH_NAME } from "./foreign_entries.ts";
 import { asDiskError } from "./system_errors.ts";
 
 /** The usual tick of Linux's clock for timestamps. */
