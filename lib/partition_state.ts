@@ -5,10 +5,12 @@
  *     <leader epoch, 8 hex>-<base offset, 20 decimal>.log   record batches; .index .timeindex .txnindex share the stem
  *     <stem>.remote                                         in place of a .log file that is in an object store
  *     <stem>.log.cut-<leader epoch>                         a tail or a dead segment that a takeover set aside
+ *     <stem>.log.lost-<position>                            a crashed leader's last segment is missing; see LostSegment
  *     <leader epoch>-<node>-<manifest>-<WAL>-<log id>.wal   empty; the newest records may be in that write-ahead log
  *     <that name>.awaited-<base offset>                     that segment lacks records, because the WAL was damaged
  *     <that name>.given-up-<base offset>                    the same, and the next takeover lets consumers pass the gaps
  *     manifest.json  producer-state.snapshot  recovery-checkpoint.json  cleaner-checkpoint.json
+ *     given-up.json                                         lost offsets that `kaas repair` asks the leader to give up
  *     .owner.leader.<topic id>.<epoch>.<writer>-<n>/        the leader's fence, a folder
  *     .<name>.<writer>-<n>.tmp                              temporary file of an atomic replace
  *
@@ -32,6 +34,9 @@ export const SNAPSHOT_NAME = "producer-state.snapshot";
 export const CHECKPOINT_NAME = "recovery-checkpoint.json";
 /** The side file of compaction. While it is missing, no sealed segment has been replaced. */
 export const CLEANER_CHECKPOINT_NAME = "cleaner-checkpoint.json";
+
+/** The lost offsets that a person has decided to do without. The leader removes the file once it has acted. */
+export const GIVEN_UP_NAME = "given-up.json";
 
 /** An empty file that distinguishes a log whose segments are lost from a log that never had any. */
 export const BEGUN_NAME = ".begun";
@@ -63,6 +68,15 @@ export interface WalPointer {
 export interface AwaitedWal extends WalPointer, SegmentName {
   /** Whether a person has decided to do without those records. */
   readonly isGivenUp: boolean;
+}
+
+/**
+ * A crashed leader's last segment, which a takeover has found missing. That segment has at least this epoch and base
+ * offset. The file of this name holds the segment's records that were only in a WAL, and may be empty.
+ */
+export interface LostSegment extends SegmentName {
+  /** Where those records belong in the segment's .log file. */
+  readonly position: number;
 }
 
 /** One file of a folder; `size` in bytes. */
@@ -104,7 +118,7 @@ export interface PartitionState {
   readonly sideFiles: readonly NamedFile[];
   /** Index files without a .log file. */
   readonly orphans: readonly NamedFile[];
-  /** Tails that takeovers dropped and saved. */
+  /** Records that takeovers have saved outside the log. */
   readonly cutAside: readonly NamedFile[];
   /** Temporary files, abandoned or still being written. */
   readonly temporaries: readonly NamedFile[];
@@ -165,6 +179,17 @@ export function parseAwaitedWal(name: string): AwaitedWal | null {
   return pointer && { ...pointer, baseOffset: Number(match[3]), isGivenUp: match[2] === "given-up" };
 }
 
+export function lostSegmentName({ epoch, baseOffset, position }: LostSegment): string {
+  return `${logFileName(epoch, baseOffset)}.lost-${position}`;
+}
+
+/** The inverse of {@link lostSegmentName}. Returns null for any other name. */
+export function parseLostSegment(name: string): LostSegment | null {
+  const match = /^(.+\.log)\.lost-(0|[1-9]\d{0,9})$/.exec(name);
+  const segment = match && parseSegmentFileName(match[1]);
+  return segment && { epoch: segment.epoch, baseOffset: segment.baseOffset, position: Number(match[2]) };
+}
+
 /** Returns the WALs that a takeover would read: those of the pending pointers, and those that are awaited. */
 export function neededWals(state: PartitionState): WalPointer[] {
   return [...pendingWalPointers(state), ...state.awaitedWals];
@@ -206,11 +231,11 @@ export function partitionStateOf(files: Iterable<NamedFile>): PartitionState {
       segment.files.set(parsed.suffix, file);
     } else if ((SIDE_FILES as readonly string[]).includes(file.name) || file.name.startsWith(SHARE_PREFIX)) {
       kept.sideFiles.push(file);
-    } else if (isCutAside(file.name)) kept.cutAside.push(file);
+    } else if (isCutAside(file.name) || parseLostSegment(file.name)) kept.cutAside.push(file);
     else if (parseWalPointer(file.name)) walPointers.push(parseWalPointer(file.name)!);
     else if (parseAwaitedWal(file.name)) awaitedWals.push(parseAwaitedWal(file.name)!);
     else if (isTemporaryName(file.name)) kept.temporaries.push(file);
-    else if (file.name !== BEGUN_NAME) foreign.push(file.name);
+    else if (![BEGUN_NAME, GIVEN_UP_NAME].includes(file.name)) foreign.push(file.name);
   }
   const all = [...bySegment.values()];
   const hasRecords = ({ files }: SegmentFiles) => files.has("log") || files.has("remote");

@@ -1,6 +1,6 @@
 /**
- * `kaas repair`: finds damaged control files and write-ahead logs that brokers cannot restore by themselves, says what a repair would
- * lose, and repairs them with the operator's consent. Safe while brokers run.
+ * `kaas repair`: finds the damaged control files and lost records that brokers cannot restore by themselves, says what
+ * a repair would lose, and repairs them with the operator's consent. Safe while brokers run.
  */
 
 import { Command } from "@commander-js/extra-typings";
@@ -15,7 +15,7 @@ import { usedDataFolderOf } from "./data_folder.ts";
 /** Creates the command. */
 export function repairCommand({ terminal, environment, giveUp, confirm }: CommandContext) {
   return new Command("repair")
-    .description("Repair damaged control files and write-ahead logs that brokers cannot restore by themselves.")
+    .description("Repair damaged control files, and give up lost records, if brokers cannot restore them.")
     .option("--data <DIR>", "data folder (default: ./data; environment: KAAS_DATA)")
     .option("--cluster-id <ID>", "the cluster id to restore, if the volume has lost it")
     .option("--yes", "do not ask for confirmation")

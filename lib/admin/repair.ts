@@ -1,7 +1,9 @@
-/** Finds the damage to control files and write-ahead logs whose repair may lose something, so that a person has to decide. */
+/** Finds the damage to control files and records whose repair may lose something, so that a person has to decide. */
 
 import type { Random } from "../base/clock.ts";
 import { silentLogger } from "../base/observability/logger.ts";
+import { offsetsText } from "../base/offset_range.ts";
+import { givenUpFile, recordedLosses } from "../broker/partitions/lost_records.ts";
 import { proposeClusterId, readClusterId, uuidText } from "../cluster/membership/cluster_id.ts";
 import {
   GROUP_SHARDS,
@@ -24,7 +26,7 @@ import { exists } from "../volume/disk/exists.ts";
 import { DamagedFileError, JsonFile, unfenced } from "../volume/disk/json_file.ts";
 import { clusterFolderOf, entryPath } from "../volume/layout.ts";
 import { Witness } from "../volume/state/witness.ts";
-import type { Damage } from "./damage.ts";
+import { type Damage, partitionsOf } from "./damage.ts";
 import { findWalDamage } from "./wal_damage.ts";
 
 interface Search {
@@ -166,7 +168,25 @@ async function lostPartitions({ disk, dataFolder: home }: Search): Promise<Damag
       damages.push(...await lostPartition(disk, folders, `${home}/${topic}/${name}`, topicId));
     }
   }
-  return [...damages, ...await findWalDamage(disk, folders)];
+  return [...damages, ...await findWalDamage(disk, folders), ...await lostRecords(disk, folders)];
+}
+
+/** Finds the offsets that leaders have found missing or unreadable, except those that a damaged WAL may restore. */
+async function lostRecords(disk: Disk, folders: DataFolders): Promise<Damage[]> {
+  const damages: Damage[] = [];
+  for await (const { partition, folder, isDeleted } of partitionsOf(disk, folders)) {
+    const offsets = isDeleted ? [] : await recordedLosses(disk, folder);
+    if (offsets.length === 0 || (await readPartitionFolder(disk, folder)).state.awaitedWals.length > 0) continue;
+    damages.push({
+      files: [folder],
+      effect:
+        `${partition} lacks ${offsetsText(offsets)}. If you have good copies of the segments, put them back and ` +
+        "restart the partition's broker: the records then return. Repairing instead gives them up permanently, and " +
+        "consumers skip the gaps.",
+      repair: () => givenUpFile(disk, folder).write(unfenced(disk), { offsets }),
+    });
+  }
+  return damages;
 }
 
 async function lostPartition(disk: Disk, folders: DataFolders, home: string, topicId: string): Promise<Damage[]> {

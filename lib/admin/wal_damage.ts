@@ -1,10 +1,11 @@
 /** For `kaas repair`: finds records lost from write-ahead logs, and records kept there for topics that are gone. */
 
+import { offsetsText } from "../base/offset_range.ts";
 import type { DataFolders } from "../cluster/topics/data_folders.ts";
 import { deletedFolderName } from "../cluster/topics/deleted_topics.ts";
 import { idFile, tombstoneOf } from "../cluster/topics/topic_store.ts";
 import { type AwaitedWal, awaitedWalName, partitionStateOf, pendingWalPointers } from "../partition_state.ts";
-import { examineAwaited, examinePending, lostOffsetsText, type WalLoss } from "../storage/takeover/wal_examination.ts";
+import { examineAwaited, examinePending, type WalLoss } from "../storage/takeover/wal_examination.ts";
 import { allFilesOf, readSet, readWalFolder, setsOf } from "../storage/wal/wal_files.ts";
 import { WalReader } from "../storage/wal/wal_reader.ts";
 import { folderOf } from "../volume/disk/atomic_replace.ts";
@@ -12,7 +13,7 @@ import { type Disk, ignoreDiskError } from "../volume/disk/disk.ts";
 import { exists } from "../volume/disk/exists.ts";
 import { listIfExists } from "../volume/disk/list_if_exists.ts";
 import { DELETED_FOLDER, WAL_FOLDER } from "../volume/layout.ts";
-import type { Damage } from "./damage.ts";
+import { type Damage, partitionsOf } from "./damage.ts";
 
 const PUT_BACK = "If you have a good copy, put it back and restart the partitions' brokers: the records then return.";
 
@@ -53,21 +54,6 @@ export async function findWalDamage(disk: Disk, folders: DataFolders): Promise<D
   return damages;
 }
 
-/** Yields the partitions that can be located, also those of deleted topics. */
-async function* partitionsOf(disk: Disk, folders: DataFolders) {
-  const foldersIn = async (path: string) => (await listIfExists(disk, path)).filter(({ isFolder }) => isFolder);
-  for (const parent of [folders.home, `${folders.home}/${DELETED_FOLDER}`]) {
-    for (const { name: topic } of await foldersIn(parent)) {
-      const topicId = (await idFile(disk, `${parent}/${topic}`).read()).value?.topicId;
-      if (topicId === undefined) continue;
-      for (const { name: index } of await foldersIn(`${parent}/${topic}`)) {
-        const location = await folders.locate(`${parent}/${topic}/${index}`, topicId).catch(ignoreDiskError);
-        if (location) yield { partition: `${topic}/${index}`, folder: location.directory };
-      }
-    }
-  }
-}
-
 function isAwaited(pointer: WalLoss["pointer"]): pointer is AwaitedWal {
   return "baseOffset" in pointer;
 }
@@ -76,7 +62,7 @@ function isAwaited(pointer: WalLoss["pointer"]): pointer is AwaitedWal {
 function damageOf(disk: Disk, losses: readonly PartitionLoss[]): Damage {
   const [{ pointer, paths, readError }] = losses;
   const files = paths.length > 0 ? paths : [`${WAL_FOLDER}/${pointer.nodeId}`];
-  const list = losses.map((loss) => `\n    ${loss.partition}: ${lostOffsetsText(loss)}`).join("");
+  const list = losses.map((loss) => `\n    ${loss.partition}: ${offsetsText(loss.gaps)}`).join("");
   const lost = `Records of the write-ahead log are lost:${list}\n  ${PUT_BACK}`;
   if (isAwaited(pointer)) {
     return {

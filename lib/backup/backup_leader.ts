@@ -206,7 +206,8 @@ export class BackupLeader {
         await snapshots.heal(suspects);
         suspects = await this.#backUpOnce(held, url, { followsHealing: true }, progress);
       }
-      if (acceptsLosses && held.state.gaps.length > 0) {
+      // A first round may restore a part of an unreadable segment from the backup. The second then gives up the rest.
+      for (let round = 0; acceptsLosses && round < 2 && held.state.gaps.length > 0; round++) {
         const damaged = held.state.gaps.filter(isHole);
         await snapshots.heal(
           damaged.map(({ topic, partition, firstOffset }) => ({ topic, partition, offset: firstOffset })),

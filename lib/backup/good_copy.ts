@@ -16,7 +16,7 @@
  * (`garbage_collection.ts`).
  */
 
-import { difference, intersection, type OffsetRange } from "../base/offset_range.ts";
+import { difference, intersection, type OffsetRange, rangeOf } from "../base/offset_range.ts";
 import { type BoundedSegment, boundedSegments, type LogImage, offsetsOf } from "../storage/image/log_image.ts";
 import type { ListedBackup } from "./backup_state.ts";
 import { gapInFront, gapsOfLog, gapsOfSegment, type StoredLog } from "./repository/layout.ts";
@@ -115,8 +115,4 @@ export function windowStart(backups: readonly ListedBackup[], uptimeMs: number, 
 function onlyIn(segments: readonly BoundedSegment[], others: readonly BoundedSegment[]): BoundedSegment[] {
   const stems = new Set(others.map(({ stem }) => stem));
   return segments.filter(({ stem }) => !stems.has(stem));
-}
-
-function rangeOf({ baseOffset, endOffset }: BoundedSegment): OffsetRange {
-  return { firstOffset: baseOffset, endOffset };
 }

@@ -10,6 +10,7 @@
 
 import { repairAdvice } from "../advice.ts";
 import { counted } from "../counted.ts";
+import { type OffsetRange, offsetsText } from "../offset_range.ts";
 
 /** Why a broker is not ready at the end of its shutdown. */
 export const HANDED_OVER = "stopping: everything was handed over";
@@ -66,8 +67,9 @@ export interface HealthReport {
   readonly reasons: readonly string[];
 }
 
-/** Maximum number of stalled partitions listed by name. */
+/** Maximum number of stalled or damaged partitions listed by name. */
 const LISTED_PARTITIONS = 10;
+const LISTED_RANGES = 5;
 
 function verdict(reasons: readonly (string | null)[]): HealthReport {
   const real = reasons.filter((reason) => reason !== null);
@@ -117,6 +119,15 @@ export interface FolderHealth {
   readonly isWriteBackBehind?: boolean;
 }
 
+/** The offsets of a partition that consumers cannot read. */
+export interface PartitionDamage {
+  /** Such as `orders/3`. */
+  readonly partition: string;
+  readonly lost: readonly OffsetRange[];
+  /** The offsets that only `read_committed` consumers cannot read. */
+  readonly undecided: readonly OffsetRange[];
+}
+
 const SLOW_SYNC_MS = 250;
 const LOW_FREE_FRACTION = 0.05;
 /** How long a lost session is reported, so that a broker with recurring losses does not look healthy in between. */
@@ -140,16 +151,14 @@ export function brokerProblems(
     /** What a dedicated controller reports of itself. */
     readonly controllerProblems: readonly string[];
     readonly lostFiles: number;
-    readonly damagedSegments: number;
-    /** The number of partitions that lack records of a damaged write-ahead log. */
-    readonly awaitingWal: number;
+    readonly damaged: readonly PartitionDamage[];
     /** One line for each partition whose remote segments cannot be read, or that cannot be healed now. */
     readonly storeFailures: readonly string[];
     readonly folders: readonly FolderHealth[];
   },
   withDetails: boolean,
 ) {
-  const { stalled, lostSession, lostFiles, damagedSegments, awaitingWal, storeFailures } = state;
+  const { stalled, lostSession, lostFiles, damaged, storeFailures } = state;
   const problems: { check: string; isOutage: boolean; text: string }[] = [];
   const add = (check: string, text: string | null | false, isOutage = false) =>
     text && problems.push({ check, isOutage, text });
@@ -176,12 +185,15 @@ export function brokerProblems(
     lostFiles > 0 &&
       `${counted(lostFiles, "control file")} lost: ${repairAdvice(state.folders[0].path)}`,
   );
-  add("damage", damagedSegments > 0 && `${counted(damagedSegments, "segment")} damaged`);
+  const losses = damaged.flatMap((damage) => damageTexts(damage, state.folders[0].path));
+  const named = withDetails ? losses.slice(0, LISTED_PARTITIONS) : [];
+  for (const text of named) add("damage", text);
   add(
     "damage",
-    awaitingWal > 0 &&
-      `${counted(awaitingWal, "partition")} may have lost records with a damaged write-ahead log: ` +
-        repairAdvice(state.folders[0].path),
+    losses.length > named.length &&
+      `${counted(losses.length - named.length, named.length > 0 ? "further problem" : "problem")} with lost records: ${
+        repairAdvice(state.folders[0].path)
+      }`,
   );
   add(
     "store",
@@ -205,6 +217,26 @@ export function brokerProblems(
     }
   }
   return problems;
+}
+
+function damageTexts({ partition, lost, undecided }: PartitionDamage, dataFolder: string): string[] {
+  const texts: string[] = [];
+  if (lost.length > 0) {
+    const further = lost.length > LISTED_RANGES ? " and others" : "";
+    texts.push(
+      `${partition} lacks ${offsetsText(lost.slice(0, LISTED_RANGES))}${further}: put the files back and restart ` +
+        `the broker; to give the records up instead, ${repairAdvice(dataFolder)}`,
+    );
+  }
+  if (undecided.length > 0) {
+    const { firstOffset } = undecided[0];
+    const { endOffset } = undecided.at(-1)!;
+    texts.push(
+      `${partition} may have lost the outcome of a transaction, so read_committed consumers stop at offset ` +
+        `${firstOffset}: move them to ${endOffset}, and then run kaas delete-records ${partition} --before-offset ${endOffset}`,
+    );
+  }
+  return texts;
 }
 
 /** Checks a controller's readiness. A standby is as ready as the active one. */

@@ -54,7 +54,7 @@ export function backupScheduler(options: BackupSchedulerOptions): BackupSchedule
     if (isStopped) return;
     const { backups, mover } = loaded = created;
     backups.start();
-    timers.push(onTicks(clock, TICK_MS, () => backups.tick()), onTicks(clock, TICK_MS, () => healer.run()));
+    timers.push(onTicks(clock, TICK_MS, () => backups.tick()));
     timers.push(repeat(clock, config.get("remote.log.manager.task.interval.ms"), () => mover.run()));
   }
 
@@ -74,6 +74,7 @@ export function backupScheduler(options: BackupSchedulerOptions): BackupSchedule
   return {
     backups: () => loaded?.backups ?? null,
     async start() {
+      timers.push(onTicks(clock, TICK_MS, () => healer.run()));
       // Only a cluster that was restored, or has had backups, can have remote segments.
       const isUsed = hasUrl || await exists(disk, backupFolder(dataFolder));
       if (isUsed) await load();

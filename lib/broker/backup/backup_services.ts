@@ -68,7 +68,7 @@ export function createBackupServices(platform: Platform, options: BackupServices
   const { barrier } = changes;
   const { groups, transactions } = coordinators;
   const clusterFiles = { disk, dataFolder, nodeId, config, savedSettings };
-  const healer = new Healer({ disk, clock, logger, config, dataFolder, stores, suspects });
+  const healer = new Healer({ disk, clock, logger, config, dataFolder, stores, partitions, suspects });
 
   // Snapshots.
   const snapshotStore = new SnapshotStore({ disk, clock, dataFolder, folders });

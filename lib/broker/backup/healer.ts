@@ -1,4 +1,7 @@
-/** Heals the partitions that this broker leads, one at a time; see `lib/storage/image/healing.ts`. */
+/**
+ * Examines and heals the partitions that this broker leads, one at a time; see `lib/storage/image/healing.ts`. Without
+ * backups, that only finds out which offsets are lost, and gives up those that `kaas repair` names.
+ */
 
 import { backedUpLogs, type CopiesOptions } from "../../backup/segment_copies.ts";
 import { KeyedMutex } from "../../base/async/mutex.ts";
@@ -6,15 +9,22 @@ import { Backoff } from "../../base/async/retry.ts";
 import type { Clock } from "../../base/clock.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
 import { counter, type Metric } from "../../base/observability/metric.ts";
+import { intersection } from "../../base/offset_range.ts";
 import { ignoreLost } from "../../storage/remote/object_store.ts";
-import type { Disk } from "../../volume/disk/disk.ts";
+import { type Disk, ignoreDiskError } from "../../volume/disk/disk.ts";
+import { givenUpFile } from "../partitions/lost_records.ts";
 import type { Partition } from "../partitions/partition.ts";
+import type { Partitions } from "../partitions/partitions.ts";
 import { hasFreeSpace } from "./download_space.ts";
+
+/** How often a partition with lost records is checked for a request of `kaas repair`. */
+const REPAIR_CHECK_MS = 5000;
 
 interface HealerOptions extends CopiesOptions {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly partitions: Partitions;
   /** The partitions add themselves. */
   readonly suspects: Set<Partition>;
 }
@@ -24,18 +34,41 @@ export class Healer {
   /** The partitions whose last healing has failed. `atMs` is monotonic. */
   readonly #retries = new WeakMap<Partition, { readonly backoff: Backoff; readonly atMs: number }>();
   #healedSegments = 0;
+  /** Monotonic. */
+  #nextRepairCheckMs = 0;
 
   constructor(private readonly options: HealerOptions) {}
 
   /** Heals the suspect partitions, except those that wait for another attempt. */
   async run(): Promise<void> {
-    const { suspects, clock } = this.options;
+    const { suspects, clock, partitions } = this.options;
     for (const partition of [...suspects]) {
       if (clock.monotonicMs() >= (this.#retries.get(partition)?.atMs ?? -Infinity)) await this.heal(partition);
     }
+    if (clock.monotonicMs() < this.#nextRepairCheckMs) return;
+    this.#nextRepairCheckMs = clock.monotonicMs() + REPAIR_CHECK_MS;
+    for (const partition of [...partitions.all()].filter(({ servingLog }) => servingLog?.lostOffsets.length)) {
+      await partition.unlessHung(this.#giveUpIfAsked(partition).catch(ignoreDiskError));
+    }
   }
 
-  /** Resolves when the attempt has ended, or the partition is hung. A failure is logged once, and tried again. */
+  /** @throws {DiskError} */
+  async #giveUpIfAsked(partition: Partition): Promise<void> {
+    const { disk } = this.options;
+    const file = givenUpFile(disk, await partition.located());
+    const asked = (await file.read()).value?.offsets;
+    if (asked === undefined) return;
+    const lost = asked.flatMap((range) => intersection(partition.damage.lost, range));
+    for (const { firstOffset, endOffset } of lost) {
+      for (const offset of [firstOffset, endOffset - 1]) partition.openLog?.suspect(offset);
+    }
+    const healedBefore = this.#healedSegments;
+    if (lost.length > 0) await this.heal(partition, true);
+    // If the backup has restored a part of the records, the next leader gives up the rest.
+    if (!this.#retries.has(partition) && this.#healedSegments === healedBefore) await disk.remove(file.path);
+  }
+
+  /** Resolves when the attempt has ended, or the partition is hung. A failure is logged, and tried again. */
   async heal(partition: Partition, acceptsLosses = false): Promise<void> {
     await partition.unlessHung(this.#healing.run(partition.folder, () => this.#attempt(partition, acceptsLosses)));
   }
@@ -45,10 +78,11 @@ export class Healer {
     const named = { topic: partition.topic, partition: partition.index };
     if (partition.openLog === null) await partition.opened();
     suspects.delete(partition);
+    const hasBackups = config.get("backup.url") !== null;
     try {
       const files = await partition.heal({
         acceptsLosses,
-        backups: () => backedUpLogs(this.options, partition.topicId!, partition.index),
+        backups: () => hasBackups ? backedUpLogs(this.options, partition.topicId, partition.index) : [],
         storedExtent: (url, extent) => stores.extent(url, extent).catch(ignoreLost),
         hasFreeSpace: async (bytes) => await hasFreeSpace(disk, config, await partition.located(), bytes),
       });
@@ -57,9 +91,8 @@ export class Healer {
       this.#retries.delete(partition);
     } catch (error) {
       if (partition.isLeaving) return;
-      const retry = this.#retries.get(partition);
-      if (!retry) logger.error("healing failed", { ...named, problem: errorText(error, { forPeople: true }) });
-      const backoff = retry?.backoff ?? new Backoff({ minMs: 500, maxMs: 30_000 });
+      logger.error("healing failed", { ...named, problem: errorText(error, { forPeople: true }) });
+      const backoff = this.#retries.get(partition)?.backoff ?? new Backoff({ minMs: 500, maxMs: 30_000 });
       this.#retries.set(partition, { backoff, atMs: clock.monotonicMs() + backoff.nextMs() });
       suspects.add(partition);
     }

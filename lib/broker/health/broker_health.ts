@@ -128,12 +128,11 @@ export class BrokerHealth implements HealthSource {
       lostSession: membership.lastLoss && { how: membership.lastLoss.how, agoMs: nowMs - membership.lastLoss.atMs },
       controllerProblems: this.#node!.controller.reportedProblems,
       lostFiles: lostFiles.size + topics.lostConfigCount,
-      damagedSegments: [...partitions.all()].reduce((sum, { damagedSegmentCount }) => sum + damagedSegmentCount, 0),
-      awaitingWal: [...partitions.all()].filter(({ openLog }) => openLog?.awaitsWal).length,
-      storeFailures: [...partitions.all()].flatMap(({ topic, index, openLog, unreadableSegments }) => {
-        const [failure = openLog?.storeFailure] = unreadableSegments.values();
-        return failure ? `${topic}/${index}: ${failure}` : [];
-      }),
+      damaged: [...partitions.all()].filter(({ damagedRangeCount }) => damagedRangeCount > 0)
+        .map((one) => ({ partition: `${one.topic}/${one.index}`, ...one.damage })),
+      storeFailures: [...partitions.all()].flatMap(({ topic, index, openLog }) =>
+        openLog?.storeFailure ? `${topic}/${index}: ${openLog.storeFailure}` : []
+      ),
       folders: folderStatus(this.disk, resources, wals).map((one) => ({ ...one, path: resolve(one.path) })),
     }, withDetails);
     for (const text of this.limitHits.problems(withDetails)) problems.push({ check: "limits", isOutage: false, text });

@@ -60,10 +60,10 @@ export class PartitionMetrics {
     const byState = Map.groupBy(all, ({ status }) => status.state);
     yield metricBuilders(SHOWN_STATES, (state) => ({ state }))
       .gauge("kaas_partitions", "Partitions assigned to this broker.", (state) => byState.get(state)?.length ?? 0);
-    const damaged = all.reduce((sum, one) => sum + one.damagedSegmentCount + one.unreadableSegments.size, 0);
+    const damaged = all.reduce((sum, { damagedRangeCount }) => sum + damagedRangeCount, 0);
     yield gauge(
       "kaas_damaged_segments",
-      "Segments in which synced records were found damaged, missing or unreadable.",
+      "Places in the logs at which consumers cannot read on, because segments are damaged, missing or unreadable.",
       damaged,
     );
     yield counter(

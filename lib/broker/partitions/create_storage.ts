@@ -73,7 +73,8 @@ export async function createStorage(platform: Platform, options: CreateStorageOp
   const partitions = new Partitions({
     backup: config.get("backup.url") === null
       ? null
-      : { suspects, changes, offsetsOf: backedUpOffsetsReader(disk, clock, dataFolder) },
+      : { changes, offsetsOf: backedUpOffsetsReader(disk, clock, dataFolder) },
+    suspects,
     moves,
     disk,
     clock,

@@ -54,7 +54,6 @@ interface ReportedProblems {
 
 /** Interval between additional retention checks while a data folder is full. */
 const WHEN_FULL_INTERVAL_MS = 5000;
-const UNREADABLE_RETRY_MS = 15_000;
 /** The partitions of a topic share one read of its settings for this long. */
 const SHARED_READ_MS = 500;
 const RELOAD_TIMEOUT_MS = 5000;
@@ -88,7 +87,6 @@ export class LogMaintenance {
     this.#loops = Promise.all([
       this.#repeat(() => config.get("log.retention.check.interval.ms"), () => this.enforceRetention()),
       this.#repeat(() => config.get("log.verification.backoff.ms"), () => this.verify()),
-      this.#repeat(() => UNREADABLE_RETRY_MS, () => this.verify("unreadable")),
       this.#repeat(() => WHEN_FULL_INTERVAL_MS, async () => {
         if (this.#options.isFull?.()) await this.enforceRetention();
       }),
@@ -140,9 +138,9 @@ export class LogMaintenance {
     }
   }
 
-  /** Verifies the sealed segments of all partitions once, or only those that could not be read before. */
-  async verify(which: "all" | "unreadable" = "all"): Promise<void> {
-    const { disk, logger, random, config, partitions } = this.#options;
+  /** Verifies the sealed segments of all partitions once. */
+  async verify(): Promise<void> {
+    const { disk, random, config, partitions } = this.#options;
     const bytesPerSecond = () => config.perWorker("log.verification.io.max.bytes.per.second");
     const paced = async (bytes: number) => {
       partitions.verifiedBytes += bytes;
@@ -151,14 +149,13 @@ export class LogMaintenance {
         throw new Error("stopped");
       }
     };
-    const chosen = [...partitions.all()].filter((one) => which === "all" || one.unreadableSegments.size > 0);
-    for (const partition of rotateRandomly(chosen, random)) {
+    for (const partition of rotateRandomly([...partitions.all()], random)) {
       if (!this.#mayWork() || bytesPerSecond() === 0) return;
       if (partition.state === "closed") continue;
       await this.#guarded(
         "verification",
         partition,
-        () => verifyLog(partition, { disk, logger, random, paced }, which).then(() => null),
+        () => verifyLog(partition, { disk, random, paced }).then(() => null),
       );
     }
   }

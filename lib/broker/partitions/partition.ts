@@ -16,7 +16,6 @@ import { assert, AssertionError, ErrorCode } from "../../base/errors.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
 import type { OffsetRange } from "../../base/offset_range.ts";
 import type { DataFolders } from "../../cluster/topics/data_folders.ts";
-import { segmentFileName } from "../../partition_state.ts";
 import type { CheckpointScheduler } from "../../storage/checkpoint_scheduler.ts";
 import type { CommitBarrier } from "../../storage/commit_barrier.ts";
 import type { HealingOptions } from "../../storage/image/healing.ts";
@@ -74,6 +73,8 @@ export interface PartitionsOptions {
   readonly barrier: CommitBarrier;
   /** Called when the partition needs a new leader epoch. Repeated periodically while requests for it arrive. */
   onStalled(partition: Partition): void;
+  /** The partitions that wait for {@link Partition.heal}. */
+  readonly suspects: Set<Partition>;
   /** Null if the cluster has no backups. */
   readonly backup: PartitionsBackup | null;
 }
@@ -82,8 +83,6 @@ export interface PartitionsOptions {
 export interface PartitionsBackup {
   /** @throws {DiskError} */
   offsetsOf(topicId: string, index: number): Promise<OffsetRange | undefined>;
-  /** The partitions that wait for {@link Partition.heal}. */
-  readonly suspects: Set<Partition>;
   readonly changes: PartitionChanges<Partition>;
 }
 
@@ -159,10 +158,6 @@ export class Partition implements ReadablePartition, AssignedPartition {
   readableBytes = 0;
   /** `appendedBytes` when the high watermark last advanced. The next advance covers all of them. */
   #appendedAtMove = 0;
-  /** The paths of the segments in which a takeover or the background verification has found damage. */
-  readonly damagedSegments = new Set<string>();
-  /** The errors of the segments that the background verification cannot read, by path. */
-  readonly unreadableSegments = new Map<string, string>();
   /** Only {@link #enter} changes these two. */
   #state: State;
   #entered: Pick<PartitionStatus, "sinceMs" | "why">;
@@ -360,6 +355,7 @@ export class Partition implements ReadablePartition, AssignedPartition {
       assignedMs: this.#assignedMs,
       checkpoints,
       backup: this.#logBackup(),
+      onSuspect: () => this.options.suspects.add(this),
       walAccess: this.#walAccess(fence.folder),
       barrier,
       onStep: (step) => this.#stepStartMs = moves.steps.of(step).recordSince(this.#stepStartMs),
@@ -392,17 +388,13 @@ export class Partition implements ReadablePartition, AssignedPartition {
 
   #serve(log: PartitionLog, beganMs: number): void {
     const { guardedDisk, moves } = this.options;
-    const { scannedBytes, damages } = log.report;
+    const { scannedBytes } = log.report;
     if (this.state === "relinquishing") this.#enter({ name: "relinquishing", log }, this.#entered.why);
     else this.#enter({ name: "leading", log, beganMs }, `the takeover has read ${scannedBytes} bytes`);
     this.#space = guardedDisk.spaceAt(this.#directory!);
     this.#followHighWatermark(log);
     // The settings may have changed during the takeover.
     log.applyConfig(this.options.logConfigOf(this.topic));
-    log.markDamaged(this.damagedSegments);
-    for (const { durable, segment } of damages) {
-      if (durable) this.damagedSegments.add(`${this.#directory}/${segmentFileName(segment, "log")}`);
-    }
     if (this.arrival !== undefined) moves.finished(this, this.arrival);
     if (log.stalled !== null) this.#logStalled(log.stalled);
   }
@@ -455,7 +447,6 @@ export class Partition implements ReadablePartition, AssignedPartition {
     if (backup === null) return undefined;
     return {
       offsets: () => backup.offsetsOf(topicId, this.index),
-      onSuspect: () => backup.suspects.add(this),
       onSharesChanged: () => backup.changes.add(this),
     };
   }
@@ -570,16 +561,15 @@ export class Partition implements ReadablePartition, AssignedPartition {
     return this.options.backup?.changes.lagMs(this) ?? 0;
   }
 
-  /** The segments in which damage is known, whoever has found it. */
-  get damagedSegmentCount(): number {
-    return new Set([...this.damagedSegments, ...this.openLog?.segmentsBeyondRepair ?? []]).size;
+  /** The offsets that consumers cannot read, as far as the log knows or knew. See `PartitionLog`. */
+  get damage(): { readonly lost: readonly OffsetRange[]; readonly undecided: readonly OffsetRange[] } {
+    return { lost: this.#lastLog?.lostOffsets ?? [], undecided: this.#lastLog?.undecidedOffsets ?? [] };
   }
 
-  /** Notes that the background verification has found damage in a .log file. */
-  markDamaged(path: string): void {
-    this.damagedSegments.add(path);
-    this.openLog?.markDamaged(new Set([path]));
-    this.options.backup?.suspects.add(this);
+  /** The number of ranges in {@link damage}. A failure to read or heal a segment counts as one, if there is no other. */
+  get damagedRangeCount(): number {
+    const { lost, undecided } = this.damage;
+    return lost.length + undecided.length || (this.openLog?.storeFailure ? 1 : 0);
   }
 
   /** See {@link PartitionLog.heal}. A healed log is opened again under the next leader epoch. @throws {DiskError} */

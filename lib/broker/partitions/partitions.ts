@@ -17,6 +17,8 @@ export class Partitions {
   readonly #topics = new Map<string, Map<number, Partition>>();
   /** Partitions being closed, by topic and index. */
   readonly #closing = new Map<string, Promise<void>>();
+  /** The dropped partitions that were damaged. They are opened as soon as they return, so that health knows of them. */
+  readonly #damaged = new Set<string>();
   #violation: string | null = null;
   #burst = { opens: 0, lastMs: -Infinity };
   readonly #shared: SharedOptions;
@@ -65,6 +67,7 @@ export class Partitions {
     const partition = new Partition(this.#shared, assigned, { closed, failure });
     this.options.backup?.changes.lead(partition);
     partitions.set(index, partition);
+    if (this.#damaged.delete(`${topic}/${index}`)) void this.takeovers.openWhenRoom(partition);
     return partition;
   }
 
@@ -96,6 +99,7 @@ export class Partitions {
     if (partitions?.size === 0) this.#topics.delete(topic);
     const key = `${topic}/${index}`;
     if (partition === undefined) return this.#closing.get(key) ?? Promise.resolve();
+    if (partition.damagedRangeCount > 0) this.#damaged.add(key);
     const closing = partition.abandon();
     this.#closing.set(key, closing);
     return closing.finally(() => {

@@ -16,6 +16,7 @@ import { allFilesOf, readWalFolder, walFolderOf } from "../../storage/wal/wal_fi
 import { type EntriesNeeded, WalFolder } from "../../storage/wal/wal_folder.ts";
 import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import { Fence, FencedError, LEADER_ROLE } from "../../volume/fence.ts";
+import { mayLackRecords } from "./lost_records.ts";
 import type { Partition } from "./partition.ts";
 import { walNeeds, type WalNeedsOptions } from "./wal_needs.ts";
 import type { WriteAheadLogs } from "./write_ahead_logs.ts";
@@ -59,18 +60,20 @@ export class WalSweeper {
   }
 
   /**
-   * Opens the partitions that a crash has left, for a broker that has just started. The health then shows a loss before a
-   * client meets it, and the scans of several crashes do not add up.
+   * Opens the partitions that a crash has left or that may lack records, for a broker that has just started. The health
+   * then shows a loss before a client meets it, and the scans of several crashes do not add up.
    */
-  async openCrashed(): Promise<void> {
+  async openDoubtful(): Promise<void> {
     const { disk, partitions } = this.options;
-    const openIfCrashed = async (partition: Partition) => {
+    const openIfDoubtful = async (partition: Partition) => {
       if (partition.state !== "unopened" || this.#timers.length === 0) return;
-      const entries = await disk.list(await partition.located());
-      const needsWal = neededWals(listedPartitionFolder(entries).state).length > 0;
-      if (needsWal || Fence.ownerEpoch(entries, LEADER_ROLE) !== null) await partition.opened();
+      const folder = await partition.located();
+      const entries = await disk.list(folder);
+      const listed = listedPartitionFolder(entries);
+      const hasCrashed = neededWals(listed.state).length > 0 || Fence.ownerEpoch(entries, LEADER_ROLE) !== null;
+      if (hasCrashed || await mayLackRecords(disk, folder, listed)) await partition.opened();
     };
-    await mapLimited([...partitions.all()], OPENED_AT_ONCE, (one) => openIfCrashed(one).catch(ignoreDiskError));
+    await mapLimited([...partitions.all()], OPENED_AT_ONCE, (one) => openIfDoubtful(one).catch(ignoreDiskError));
   }
 
   /** Sweeps once more, while partitions can still be opened. */

@@ -1,5 +1,5 @@
 /**
- * Heals damaged, shortened and missing segments from the latest backup.
+ * Finds out which offsets of the suspect segments are lost, and heals them from the latest backup, if there is one.
  *
  * A segment ends where the next begins, so a missing segment is damage at the end of the segment before it. The repair
  * is always the same: from the first damage on, the backup's segments are restored under their original names, and the
@@ -17,8 +17,8 @@
 import { basename } from "node:path";
 import type { ErrorCode } from "../../base/errors.ts";
 import { errorText } from "../../base/observability/logger.ts";
-import { difference, intersection, type OffsetRange } from "../../base/offset_range.ts";
-import { parseAwaitedWal, segmentFileName, stemOfFile } from "../../partition_state.ts";
+import { difference, intersection, type OffsetRange, rangeOf, union } from "../../base/offset_range.ts";
+import { parseAwaitedWal, parseLostSegment, segmentFileName, stemOfFile } from "../../partition_state.ts";
 import { baseOffset, nextOffset, sizeInBytes } from "../../protocol/records/batch.ts";
 import type { Replacement } from "../../volume/disk/atomic_replace.ts";
 import { copyInto, readAt } from "../../volume/disk/copy_file.ts";
@@ -56,7 +56,7 @@ export interface BackedUpLog {
 
 export interface HealingOptions {
   /** Yields the log in the latest backup, and then in earlier backups as long as objects turn out to be lost. */
-  backups(): AsyncIterable<BackedUpLog>;
+  backups(): AsyncIterable<BackedUpLog> | Iterable<BackedUpLog>;
   /** Whether a person has decided to give up the records that no backup has; see `segment/salvage.ts`. */
   readonly acceptsLosses?: boolean;
   /** Reads from the repository at `url`. Resolves to undefined if the object is lost. */
@@ -108,7 +108,7 @@ export async function heal(parts: SegmentChangeParts, options: HealingOptions): 
     if (suspects.has(state.active)) await parts.roll();
     await parts.exclusively(({ flush }) => flush());
     const healing = await planHealing(parts, suspects, options);
-    const healed = await healing.apply(options);
+    const healed = await healing.apply();
     if (healing.readError !== undefined && !healing.helps) throw healing.readError;
     for (const segment of suspects) damage.suspects.delete(segment);
     damage.healingFailure = null;
@@ -117,6 +117,9 @@ export async function heal(parts: SegmentChangeParts, options: HealingOptions): 
     damage.healingFailure = errorText(error, { forPeople: true });
     state.stallIfFenced(error);
     throw error;
+  } finally {
+    await parts.exclusively(({ flush }) => parts.sync.checkpoint(flush))
+      .catch((error) => state.tolerate("checkpoint could not be written", error));
   }
 }
 
@@ -131,32 +134,35 @@ async function planHealing(
   for await (const backup of options.backups()) {
     // Compaction may have removed tombstones written after this older backup, whose deleted keys would then return.
     if (!backup.isLatest && (cleaner?.cleanedUpTo ?? 0) > backup.image.logEndOffset) break;
-    healing = await new Healing(parts, backup, cleaner).plan(suspects);
+    healing = await new Healing(parts, backup, cleaner, options).plan(suspects);
     if (healing.helps) return healing;
   }
-  if (options.acceptsLosses) return await new Healing(parts, undefined, cleaner).planSalvage(suspects, options);
-  return healing ?? await new Healing(parts, undefined, cleaner).plan(suspects);
+  const withoutBackup = new Healing(parts, undefined, cleaner, options);
+  return options.acceptsLosses ? await withoutBackup.planSalvage(suspects) : healing ?? withoutBackup.plan(suspects);
 }
 
 class Healing {
   /** Set if the plan leaves out a region that the volume cannot read now, and that the backup cannot replace. */
   readError: DiskError | undefined;
+  /** Whether somebody has put lost records back. Only a takeover can make use of them. */
+  #hasReturned = false;
   readonly #state: LogState;
   readonly #copies: readonly BoundedSegment[];
   /** The segments to replace, and their replacements; both in log order. */
   readonly #replaced: Segment[] = [];
   readonly #healed: HealedSegment[] = [];
-  /** The offsets that neither the volume nor the backup has. */
-  #beyondRepair: readonly OffsetRange[];
+  /** The lost offsets that the plan restores or gives up, and those that it leaves. */
+  readonly #resolved: OffsetRange[] = [];
+  readonly #remaining: OffsetRange[] = [];
 
   /** @param cleaner set if the log has been compacted. Otherwise a segment that differs from the backup is damaged. */
   constructor(
     private readonly parts: SegmentChangeParts,
     private readonly backup: BackedUpLog | undefined,
     private readonly cleaner: CleanerCheckpoint | undefined,
+    private readonly options: HealingOptions,
   ) {
     this.#state = parts.state;
-    this.#beyondRepair = parts.state.damage.beyondRepair;
     const copies = backup ? boundedSegments(backup.image) : [];
     this.#copies = copies.filter(({ bytes, endOffset }) => bytes > 0 && endOffset > parts.state.logStartOffset);
   }
@@ -180,17 +186,20 @@ class Healing {
   }
 
   /** Plans to rewrite segments without their lost records. Moves the log start offset past missing first segments. */
-  async planSalvage(suspects: ReadonlySet<Segment>, { storedExtent }: HealingOptions): Promise<this> {
+  async planSalvage(suspects: ReadonlySet<Segment>): Promise<this> {
     const { state, sync, indexing, exclusively } = this.parts;
     await exclusively((rolling) => deleteRecords(state, sync, state.segments.first.baseOffset, rolling));
     for (const segment of state.segments.all.filter((one) => suspects.has(one) && sync.isFinished(one))) {
       const region = await this.#examine(segment);
       const stub = segment.isRemote ? (await stubFile(state.disk, segment.stubPath).read()).value : undefined;
-      const load = async (extent: Extent) => await storedExtent(stub!.url, extent) ?? new Uint8Array(extent.length);
-      const source = stub ? concatenated(stub.extents, load) : pastBadSectors(region.file);
+      const load = async (extent: Extent) =>
+        await this.options.storedExtent(stub!.url, extent) ?? new Uint8Array(extent.length);
+      const source = stub ? concatenated(stub.extents, load) : region.file;
       const sourceBytes = stub ? lengthOf(stub.extents) : region.fileBytes;
       const { gaps } = stub ? await checkRecords(source, wholeSegment(segment, sourceBytes)) : region;
+      this.#noteGaps(region, gaps);
       if (gaps.length === 0) continue;
+      this.#resolved.push(...gaps);
       for (const gap of gaps) state.logger.warn("discarding damaged records", { folder: state.folder, ...gap });
       await indexing.aborted(segment);
       const damaged = { segment, source, sourceBytes, aborted: segment.aborted!.entries() };
@@ -209,17 +218,16 @@ class Healing {
   }
 
   /** Carries the plan out. Resolves to the paths of the segments that have got records from the backup. */
-  async apply({ hasFreeSpace }: HealingOptions): Promise<string[]> {
+  async apply(): Promise<string[]> {
     const { damage, logger, fence, folder } = this.#state;
-    for (const range of difference(this.#beyondRepair, damage.beyondRepair)) {
-      logger.error("damaged records are not in the backup", { folder, ...range });
-    }
-    damage.beyondRepair = this.#beyondRepair;
+    const message = damage.hasBackup ? "damaged records are not in the backup" : "synced records are damaged";
+    for (const range of this.#remaining) logger.error(message, { folder, ...range });
+    if (this.#hasReturned && !this.helps) this.#state.stall("healed", "lost records have returned");
     if (!this.helps) return [];
     const temporaries = new Map<HealedSegment, TemporaryPath>();
     try {
       for (const healed of this.#healed.filter(({ stub }) => stub === undefined)) {
-        if (!await hasFreeSpace(healed.sizeBytes)) throw new DiskError("no-space", "heal", folder);
+        if (!await this.options.hasFreeSpace(healed.sizeBytes)) throw new DiskError("no-space", "heal", folder);
         const temporary = fence.temporaryFor(segmentFileName(healed.stemPath, "log"));
         temporaries.set(healed, temporary);
         await healed.write(temporary);
@@ -243,7 +251,7 @@ class Healing {
 
   async #examine(segment: Segment): Promise<Region> {
     const { disk } = this.#state;
-    const offsets = { firstOffset: segment.baseOffset, endOffset: segment.endOffset };
+    const offsets = rangeOf(segment);
     if (segment.isRemote) {
       const { value: stub } = await stubFile(disk, segment.stubPath).read();
       const copy = this.#copies.find(({ baseOffset }) => baseOffset === segment.baseOffset);
@@ -251,13 +259,19 @@ class Healing {
       const gaps = intersection([...stub?.records?.gaps ?? [], { firstOffset: stubEnd, endOffset: Infinity }], offsets);
       return { ...offsets, ...NO_FILE, segment, gaps };
     }
-    const fileBytes = await segment.lend(() => currentSize(this.#state, segment.logPath));
-    if (fileBytes === 0) return { ...offsets, ...NO_FILE, segment, gaps: [offsets] };
     const readErrors: DiskError[] = [];
-    const noteError = (error: DiskError) => Promise.reject(readErrors[0] = error);
-    const file: ScanSource = {
-      read: (at, into) => segment.lend(() => readAt(disk, segment.logPath, at, into)).catch(noteError),
-    };
+    // A person who accepts the loss has decided that a read error is not going to pass.
+    const { acceptsLosses } = this.options;
+    const fileBytes = await segment.lend(() => currentSize(this.#state, segment.logPath)).catch((error) => {
+      if (!isBadSector(error)) throw error;
+      if (!acceptsLosses) readErrors[0] = error;
+      return 0;
+    });
+    if (fileBytes === 0) return { ...offsets, ...NO_FILE, segment, gaps: [offsets], readErrors };
+    const read: ScanSource["read"] = (at, into) => segment.lend(() => readAt(disk, segment.logPath, at, into));
+    const file: ScanSource = acceptsLosses
+      ? pastBadSectors({ read })
+      : { read: (at, into) => read(at, into).catch((error) => Promise.reject(readErrors[0] = error)) };
     const backupEnd = this.backup?.image.logEndOffset ?? 0;
     let youngerPosition = 0;
     const { gaps } = await checkRecords(pastBadSectors(file), wholeSegment(segment, fileBytes), (bytes, start, at) => {
@@ -273,6 +287,7 @@ class Healing {
     const { segment } = region;
     const served = { firstOffset: logStartOffset, endOffset: region.endOffset };
     const gaps = intersection(region.gaps, served);
+    this.#noteGaps(region, gaps);
     const copies = this.#copiesIn(region);
     const changedOffset = await this.#firstChange(region, copies);
     const firstOffset = Math.min(gaps[0]?.firstOffset ?? Infinity, changedOffset);
@@ -287,11 +302,23 @@ class Healing {
     const isBetter = difference(gapsAfter, gaps).length === 0 &&
       (undoesChange || difference(gaps, gapsAfter).length > 0);
     const remaining = isBetter ? gapsAfter : gaps;
-    // The read error may be transient. Leave the region as it is, rather than report or drop its records as lost.
+    // The read error may be transient. Leave the region as it is, rather than drop its records.
     if (remaining.length > 0 && region.readErrors?.length) return void (this.readError = region.readErrors[0]);
     if (isBetter) this.#healed.push(...healed);
     if (isBetter && segment) this.#replaced.push(segment);
-    this.#beyondRepair = [...difference(this.#beyondRepair, [region]), ...remaining];
+    this.#resolved.push(...difference(gaps, remaining));
+    this.#remaining.push(...remaining);
+  }
+
+  /** Replaces what the log knows of the losses in a region. */
+  #noteGaps({ segment, ...region }: Region, gaps: readonly OffsetRange[]): void {
+    const { damage, logStartOffset } = this.#state;
+    const readable = difference(intersection([region], { firstOffset: logStartOffset, endOffset: Infinity }), gaps);
+    const lost = difference(damage.lost, readable);
+    const hasReturned = difference(damage.lost, lost).length > 0 && !segment?.isRemote && !damage.healingFailure;
+    this.#hasReturned ||= hasReturned;
+    damage.lost = union([...hasReturned ? damage.lost : lost, ...gaps]);
+    if (segment) segment.isDamaged = gaps.length > 0;
   }
 
   /** Returns the backup's segments that fit into a region, by their offsets and by their leader epochs. */
@@ -394,7 +421,7 @@ class Healing {
       }
       await sync.exclusively(async () => {
         if (state.stalled !== null) return;
-        if (this.backup === undefined) await this.#stopAwaitingWals();
+        await this.#stopAwaiting();
         await state.fence.replace(await this.#sideFiles());
         for (const healed of this.#healed.toReversed()) await putInPlace(state, healed, temporaries.get(healed));
         state.stall("healed", "segments were healed from the backup");
@@ -406,17 +433,23 @@ class Healing {
     }
   }
 
-  /** Stops awaiting damaged WALs for the salvaged segments, whose files no longer have gaps for the lost records. */
-  async #stopAwaitingWals(): Promise<void> {
+  /**
+   * Stops awaiting damaged WALs for salvaged segments, whose files no longer have gaps for the lost records. Stops
+   * awaiting a lost segment if the backup restores it, since that copy must not be taken for the whole segment.
+   */
+  async #stopAwaiting(): Promise<void> {
     const { disk, fence, folder } = this.#state;
     const isSalvaged = (name: string) =>
       this.#replaced.some(({ baseOffset }) => baseOffset === parseAwaitedWal(name)?.baseOffset);
-    const names = (await disk.list(folder)).map(({ name }) => name).filter(isSalvaged);
+    const isRestored = (name: string) =>
+      this.#resolved.some(({ endOffset }) => endOffset > (parseLostSegment(name)?.baseOffset ?? Infinity));
+    const names = (await disk.list(folder)).map(({ name }) => name).filter(this.backup ? isRestored : isSalvaged);
     await fence.remove(names.map((name) => `${folder}/${name}`));
   }
 
   async #sideFiles(): Promise<Replacement[]> {
     const { disk, folder, segments, logStartOffset, damage } = this.#state;
+    const lost = difference(damage.lost, this.#resolved);
     const files: Replacement[] = [];
     const { value: checkpoint } = await readCheckpoint(disk, folder);
     if (checkpoint) {
@@ -425,7 +458,7 @@ class Healing {
       );
       const others = segments.all.filter((one) => one.isDamaged && !one.isReplaced).map(({ logPath }) => logPath);
       const damaged = [...stillDamaged, ...others].map((path) => basename(path));
-      files.push(checkpointFile(folder, { ...checkpoint, sealedSizes: undefined, damaged }));
+      files.push(checkpointFile(folder, { ...checkpoint, sealedSizes: undefined, damaged, lost }));
     }
     if (this.backup === undefined) return files;
     const { logEndOffset: offset, producers, undecided, cleaner: formerCleaner } = this.backup.image;
@@ -439,7 +472,7 @@ class Healing {
     // The current producer state may be wrong, if it was rebuilt from the damaged log. Go back to the backup's producer
     // state, provided that all batches since the backup still exist and can be replayed.
     const isReplayable = Math.max(logStartOffset, cleanedUpTo) <= offset &&
-      damage.beyondRepair.every(({ endOffset }) => endOffset <= offset);
+      lost.every(({ endOffset }) => endOffset <= offset);
     if (isReplayable) {
       const abortedIn = segments.all.filter(({ mayHaveAborted }) => mayHaveAborted).map(({ baseOffset }) => baseOffset);
       files.push(snapshotFile(folder, { entries: () => producers, undecided }, { offset, abortedIn }));
@@ -473,12 +506,17 @@ async function currentSize({ fence }: LogState, path: string): Promise<number> {
   return file ? await file.size().finally(() => file.close()) : 0;
 }
 
-/** Reads zeros where the volume reports EIO, which is how file systems with checksums report corrupt blocks. */
+/** File systems with checksums report corrupt blocks as EIO. */
+function isBadSector(error: unknown): error is DiskError {
+  return error instanceof DiskError && error.kind === "io";
+}
+
+/** Reads zeros in place of bad sectors. */
 function pastBadSectors(file: ScanSource): ScanSource {
   return {
     read: (position, into) =>
       file.read(position, into).catch((error) => {
-        if (!(error instanceof DiskError && error.kind === "io")) throw error;
+        if (!isBadSector(error)) throw error;
         return into.fill(0).length;
       }),
   };

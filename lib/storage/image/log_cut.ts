@@ -1,6 +1,7 @@
 /** A log's end at one moment. Appends continue, but no segment is removed or replaced until the cut is disposed of. */
 
 import { ErrorCode } from "../../base/errors.ts";
+import { difference, rangeOf } from "../../base/offset_range.ts";
 import { CLEANER_CHECKPOINT_NAME, segmentStem, stemOfFile } from "../../partition_state.ts";
 import { DiskError, isGone } from "../../volume/disk/disk.ts";
 import { LogState } from "../log/log_state.ts";
@@ -81,7 +82,8 @@ export class LogCut implements Disposable {
     // Check that this broker still leads: a new leader may have replaced the files that were just kept.
     await fence.check();
     if (state.phase === "closed" || state.isHealing) throw new DiskError("closed", "list", folder);
-    const { beyondRepair } = state.damage;
+    const { lost, suspects } = state.damage;
+    const beyondRepair = difference(lost, Array.from(suspects, rangeOf));
     return {
       ...this.#end,
       logStartOffset,

@@ -1,25 +1,30 @@
-/** Tracks the segments of a log that wait to be healed from the backup. Reads and scans report damage here. */
+/** What a log knows of its damage. Reads and scans report here, and `image/healing.ts` examines the segments. */
 
-import { contains, type OffsetRange } from "../../base/offset_range.ts";
+import { contains, type OffsetRange, union } from "../../base/offset_range.ts";
 import type { Segment } from "../segment/segment.ts";
 
 /** How a log is connected to the backups of its cluster. */
 export interface LogBackup {
   /** Returns the log's offsets in the latest backup. They were all synced on the volume once. @throws {DiskError} */
   offsets(): Promise<OffsetRange | undefined>;
-  /** Called when a segment may be damaged. The broker should then call `PartitionLog.heal`. */
-  onSuspect(): void;
   onSharesChanged?(): void;
 }
 
+export interface DamageOptions {
+  /** Set if the cluster has backups. */
+  readonly backup?: LogBackup | undefined;
+  /** Called when a segment may be damaged. The broker should then call `PartitionLog.heal`. */
+  onSuspect?(): void;
+}
+
 export class LogDamage {
+  /** The segments that wait to be examined, and to be healed if there is a backup. */
   readonly suspects = new Set<Segment>();
-  /** The offsets that neither the volume nor the backup has. */
-  beyondRepair: readonly OffsetRange[] = [];
   /** Why the last attempt to heal has failed, for example because the object store is unavailable. */
   healingFailure: string | null = null;
 
-  constructor(readonly backup: LogBackup | undefined) {}
+  /** @param lost the synced offsets that are known to be missing or unreadable, ascending. Checkpoints keep them. */
+  constructor(public lost: readonly OffsetRange[], readonly backup?: LogBackup, private onSuspect?: () => void) {}
 
   get hasBackup(): boolean {
     return this.backup !== undefined;
@@ -30,11 +35,23 @@ export class LogDamage {
     return this.suspects.size > 0 && this.healingFailure === null;
   }
 
-  /** Reports damage in a segment, at `offset` if that is known. Returns whether healing will be tried. */
+  isLost(offset: number): boolean {
+    return this.lost.some((range) => contains(range, offset));
+  }
+
+  /** Reports damage in a segment, at `offset` if that is known. Returns whether the backup may yet heal the damage. */
   suspect(segment: Segment, offset = -1): boolean {
-    if (this.backup === undefined || this.beyondRepair.some((range) => contains(range, offset))) return false;
-    this.suspects.add(segment);
-    this.backup.onSuspect();
-    return true;
+    if (this.onSuspect !== undefined && !this.isLost(offset)) {
+      this.suspects.add(segment);
+      this.onSuspect();
+    }
+    return this.hasBackup && this.suspects.has(segment);
+  }
+
+  /** Like {@link suspect}, for an offset that is certainly unreadable. */
+  lose(segment: Segment, offset: number): boolean {
+    const mayHeal = this.suspect(segment, offset);
+    this.lost = union([...this.lost, { firstOffset: offset, endOffset: offset + 1 }]);
+    return mayHeal;
   }
 }

@@ -1,7 +1,6 @@
 /** Checks the CRCs of a sealed segment in the background. The file is open only while a piece is read. */
 
 import { yieldToEventLoop } from "../../base/clock.ts";
-import type { OffsetRange } from "../../base/offset_range.ts";
 import type { ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import type { ScanSource } from "../segment/batch_scan.ts";
 import { checkRecords, wholeSegment } from "../segment/record_check.ts";
@@ -14,7 +13,7 @@ const PIECE_BYTES = 8 << 20;
 export type VerifiableSegment = Pick<Segment, "logPath" | "baseOffset" | "endOffset" | "lend">;
 
 /**
- * Returns the range from a segment's first damage to its last, or null if the segment is intact.
+ * Returns whether a segment is intact.
  * @param paced called with the size of each piece; resolves when the next may be read
  * @throws {DiskError}
  */
@@ -22,11 +21,11 @@ export async function verifySealed(
   disk: ReadOnlyDisk,
   segment: VerifiableSegment,
   paced: (bytes: number) => Promise<void>,
-): Promise<OffsetRange | null> {
+): Promise<boolean> {
   const source = new PieceReader(disk, segment, paced);
   await source.load(0);
   const { gaps } = await checkRecords(source, wholeSegment(segment, source.sizeBytes));
-  return gaps.length === 0 ? null : { firstOffset: gaps[0].firstOffset, endOffset: gaps.at(-1)!.endOffset };
+  return gaps.length === 0;
 }
 
 class PieceReader implements ScanSource {

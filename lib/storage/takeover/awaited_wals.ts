@@ -11,11 +11,13 @@
  * 2. Rename the copy over the segment. The takeover's scan then finds the recovered records and their transactions.
  */
 
+import { intersection } from "../../base/offset_range.ts";
 import {
   type AwaitedWal,
   awaitedWalName,
   logFileName,
   segmentFileName,
+  type SegmentName,
   segmentStem,
   SNAPSHOT_NAME,
 } from "../../partition_state.ts";
@@ -93,6 +95,7 @@ async function setSideFilesBack(fence: Fence, awaited: AwaitedWal, later: readon
     leaderEpoch: epoch,
     logStartOffset: former?.logStartOffset ?? 0,
     damaged: former?.damaged?.filter((name) => name !== segmentFileName(stem, "log")),
+    lost: former?.lost && intersection(former.lost, { firstOffset: 0, endOffset: baseOffset }),
   };
   // Without a snapshot, the scan reads the whole log.
   const hasSnapshot = snapshot.length > 0;
@@ -110,9 +113,9 @@ async function setSideFilesBack(fence: Fence, awaited: AwaitedWal, later: readon
 }
 
 /** @param copy reads the segment's current `file`, and writes and syncs the replacement at `temporary` */
-async function replaceSegment(
+export async function replaceSegment(
   fence: Fence,
-  { epoch, baseOffset }: AwaitedWal,
+  { epoch, baseOffset }: SegmentName,
   copy: (file: FileHandle, temporary: TemporaryPath) => Promise<void>,
 ): Promise<void> {
   const path = `${fence.folder}/${logFileName(epoch, baseOffset)}`;

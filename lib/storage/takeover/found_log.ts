@@ -6,7 +6,7 @@
 import { settleAll } from "../../base/async/settle_all.ts";
 import type { Clock } from "../../base/clock.ts";
 import { assert } from "../../base/errors.ts";
-import type { OffsetRange } from "../../base/offset_range.ts";
+import { difference, type OffsetRange } from "../../base/offset_range.ts";
 import {
   BEGUN_NAME,
   CHECKPOINT_NAME,
@@ -20,7 +20,7 @@ import { DiskError, type FileHandle, ignoreGone, type ReadOnlyDisk } from "../..
 import type { Content } from "../../volume/disk/json_file.ts";
 import { type Fence, FencedError } from "../../volume/fence.ts";
 import type { LogConfig } from "../log/log_config.ts";
-import type { LogBackup } from "../log/log_damage.ts";
+import type { DamageOptions } from "../log/log_damage.ts";
 import type { StorageLogger } from "../log/log_state.ts";
 import type { StorageResources } from "../log/resources.ts";
 import { stubFile } from "../remote/stub.ts";
@@ -36,8 +36,9 @@ import type { StepObserver } from "./handover_steps.ts";
 import { currentSize, listedPartitionFolder, type PartitionFolder } from "./partition_folder.ts";
 import type { LogEvent } from "./recovery.ts";
 import { scanLog, type ScanOutcome } from "./recovery_scan.ts";
-import { type Patch, patchedSize, patchedSource } from "./wal_examination.ts";
-import { readWalReplay, type WalReplay } from "./wal_replay.ts";
+import { findReturned } from "./returned_records.ts";
+import { type Patch, patchedSize, patchedSource, type WalExamination } from "./wal_examination.ts";
+import { readWalReplay } from "./wal_replay.ts";
 
 /** What is known about a log that the previous leader has handed over. */
 export interface Handover {
@@ -45,7 +46,7 @@ export interface Handover {
   readonly syncedOffset: number;
 }
 
-export interface Takeover {
+export interface Takeover extends DamageOptions {
   readonly fence: Fence;
   readonly leaderEpoch: number;
   readonly config: LogConfig;
@@ -55,7 +56,6 @@ export interface Takeover {
   readonly handover?: Handover | undefined;
   /** When the partition was assigned to this broker, in monotonic ms. See `WalSource`. */
   readonly assignedMs?: number | undefined;
-  readonly backup?: LogBackup | undefined;
   /** Called after each durable step. */
   readonly onStep?: StepObserver;
 }
@@ -78,7 +78,7 @@ interface FoundFolder extends PartitionFolder {
 
 /** All that a takeover has read. Check the fence before acting on it: a newer leader may have changed the files. */
 export interface FoundLog extends FoundFolder {
-  readonly replay: WalReplay;
+  readonly replay: WalExamination;
   /** All damaged WALs whose records a segment lacks. They include `newlyAwaited`, the last leader's WAL, if set. */
   readonly awaited: readonly StillAwaited[];
   readonly newlyAwaited: StillAwaited | null;
@@ -86,6 +86,9 @@ export interface FoundLog extends FoundFolder {
   readonly segments: readonly Segment[];
   readonly files: FoundFiles;
   readonly scan: ScanOutcome;
+  /** The offsets that earlier leaders have found lost, divided by whether they can be read again. */
+  readonly stillLost: readonly OffsetRange[];
+  readonly returned: readonly OffsetRange[];
   /** Whether the former leader has not released its fence. */
   readonly hasCrashed: boolean;
 }
@@ -144,9 +147,30 @@ export async function readLog(takeover: Takeover, folder: FoundFolder, awaited: 
   const segments = segmentsOf(takeover, folder, files, awaited);
   try {
     const { disk, hasDeposed: hasCrashed } = fence;
-    const scan = await scanLog({ ...folder, disk, segments, syncedOffset, indexIntervalBytes, nowMs: clock.wallMs() });
+    const lost = folder.checkpoint?.lost ?? [];
+    const { returned, hasTransactions } = await findReturned(segments, lost);
+    // The state of transactions was derived without the returned records, so only a scan of the whole log is right.
+    const scansAll = hasTransactions || (returned.length > 0 && folder.snapshot?.undecided !== undefined);
+    const hints = scansAll
+      ? { checkpoint: null, snapshot: folder.snapshot && { ...folder.snapshot, offset: null } }
+      : {};
+    const nowMs = clock.wallMs();
+    const scan = await scanLog({ ...folder, ...hints, disk, segments, syncedOffset, indexIntervalBytes, nowMs });
     await loadEmptyFront(disk, segments);
-    return { ...folder, syncedOffset, replay, awaited, newlyAwaited, segments, files, scan, hasCrashed };
+    const stillLost = difference(lost, returned);
+    return {
+      ...folder,
+      syncedOffset,
+      replay,
+      awaited,
+      newlyAwaited,
+      segments,
+      files,
+      scan,
+      hasCrashed,
+      stillLost,
+      returned,
+    };
   } catch (error) {
     await Promise.all(segments.map((segment) => segment.close()));
     throw error;
@@ -212,7 +236,7 @@ export function lacksLastSegment(folder: FoundFolder): boolean {
 }
 
 /** Returns the former leader's WAL if that WAL has lost records of the last segment; otherwise null. */
-function awaitedAfter({ loss }: WalReplay, folder: FoundFolder): StillAwaited | null {
+function awaitedAfter({ loss }: WalExamination, folder: FoundFolder): StillAwaited | null {
   const last = folder.state.live.at(-1);
   if (loss === null || last?.epoch !== loss.pointer.epoch || lacksLastSegment(folder)) return null;
   return { ...loss.pointer, baseOffset: last.baseOffset, isGivenUp: false, endOffset: loss.gaps.at(-1)!.endOffset };

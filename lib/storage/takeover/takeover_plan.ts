@@ -1,26 +1,33 @@
 /** The second part of a takeover: decides from what was read. Pure; `recovery.ts` has the decision tables. */
 
 import { basename } from "node:path";
-import { intersection, type OffsetRange } from "../../base/offset_range.ts";
+import { difference, intersection, type OffsetRange, union } from "../../base/offset_range.ts";
 import {
   awaitedWalName,
   isTemporaryName,
+  lostSegmentName,
   MANIFEST_NAME,
   parseAwaitedWal,
+  parseLostSegment,
   parseSegmentFileName,
   parseWalPointer,
   segmentFileName,
   segmentStem,
   stemOfFile,
 } from "../../partition_state.ts";
+import type { Replacement } from "../../volume/disk/atomic_replace.ts";
 import { MAX_UNSYNCED_BYTES, type Segment, SKIPPED_OFFSETS } from "../segment/segment.ts";
 import type { SegmentSizes } from "../side_files/recovery_checkpoint.ts";
 import { type FoundLog, type Handover, hasOwnSideFiles, lacksLastSegment } from "./found_log.ts";
 import { extentOf, firstScanned, type LogExtent } from "./recovery.ts";
 
 export interface TakeoverPlan extends LogExtent {
-  /** Synced records that no segment has. Their offsets are never used again. */
+  /** The log start offset that retention or a person has asked for. Below `logStartOffset` if files are missing. */
+  readonly deletedOffset: number;
+  /** Synced records before the first segment and after the last. Their offsets are never used again. */
   readonly missing: readonly OffsetRange[];
+  /** All offsets of the log that are known to be missing or unreadable, from `deletedOffset` on. */
+  readonly lost: readonly OffsetRange[];
   /** Whether a lost segment or WAL hides the former log end. The log then skips 2³¹ offsets, so that none is reused. */
   readonly isEndUnknown: boolean;
   /** The existing segments that stay in the log. */
@@ -46,14 +53,17 @@ export function planTakeover(found: FoundLog, leaderEpoch: number, handover: Han
   const endOf = (segment: Segment) => segment === found.segments.at(-1) ? logEndOffset : segment.endOffset;
   const kept = found.segments.filter((segment) => endOf(segment) > logStartOffset && segment.baseOffset < logEndOffset);
   const stems = kept.map(({ epoch, baseOffset }) => segmentStem(epoch, baseOffset));
+  const lost = lostOffsetsOf(found, extent);
+  const hasNewLoss = difference(lost, found.stillLost).length > 0;
   return {
     ...extent,
+    lost,
     isEndUnknown: isEndUnknown(found),
     kept,
     unsyncedPosition: handover?.syncedOffset === logEndOffset ? null : unsyncedPositionOf(found, logEndOffset),
-    isCheckpointRight: isCheckpointRight(found, extent, leaderEpoch),
-    suspectOffsets: suspectOffsetsOf(found, extent, kept),
-    leftovers: leftoversOf(found, new Set([...stems, segmentStem(leaderEpoch, logEndOffset)])),
+    isCheckpointRight: !hasNewLoss && isCheckpointRight(found, extent, leaderEpoch),
+    suspectOffsets: suspectOffsetsOf(found, extent, kept, lost),
+    leftovers: leftoversOf(found, extent, new Set([...stems, segmentStem(leaderEpoch, logEndOffset)])),
   };
 }
 
@@ -62,8 +72,10 @@ function foundEndOf({ segments }: FoundLog): number {
   return segments.at(-1)?.endOffset ?? 0;
 }
 
+type Extent = LogExtent & Pick<TakeoverPlan, "deletedOffset" | "missing">;
+
 /** Decides where the log starts and ends. */
-function extentFound(found: FoundLog): LogExtent & Pick<TakeoverPlan, "missing"> {
+function extentFound(found: FoundLog): Extent {
   const { manifest, checkpoint, names, syncedOffset, backedUp, segments } = found;
   const formerStart = manifest?.logStartOffset ?? checkpoint?.logStartOffset ?? 0;
   const highWatermark = manifest?.highWatermark ?? 0;
@@ -78,9 +90,9 @@ function extentFound(found: FoundLog): LogExtent & Pick<TakeoverPlan, "missing">
     if (firstOffset < endOffset) missing.push({ firstOffset, endOffset });
   };
   const isStartKnown = manifest !== null || !names.has(MANIFEST_NAME);
-  if (isStartKnown && (hasOwnSideFiles(found) || logStartOffset === logEndOffset)) {
-    noteMissing(formerStart, logStartOffset);
-  }
+  const isRecorded = isStartKnown && (hasOwnSideFiles(found) || logStartOffset === logEndOffset);
+  const deletedOffset = isRecorded ? formerStart : logStartOffset;
+  noteMissing(deletedOffset, logStartOffset);
   const end = Math.max(logEndOffset, syncedOffset) + (isEndUnknown(found) ? SKIPPED_OFFSETS : 0);
   noteMissing(logEndOffset, Math.max(end, highWatermark));
   // An empty log starts at its end, unless it awaits records of a damaged WAL. Advancing the log start offset would
@@ -88,7 +100,29 @@ function extentFound(found: FoundLog): LogExtent & Pick<TakeoverPlan, "missing">
   const start = logStartOffset === logEndOffset && !segments.at(-1)?.awaitedOffset ? end : logStartOffset;
   // Do not move the log start offset past missing records that the backup has: they would count as deleted.
   const [healable] = intersection(backedUp ? [backedUp] : [], { firstOffset: formerStart, endOffset: start });
-  return { logStartOffset: healable?.firstOffset ?? start, logEndOffset: end, missing };
+  const served = { logStartOffset: healable?.firstOffset ?? start, logEndOffset: end };
+  return { ...served, deletedOffset: Math.min(deletedOffset, served.logStartOffset), missing };
+}
+
+function lostOffsetsOf({ segments, expectedSizes, scan, stillLost }: FoundLog, extent: Extent): OffsetRange[] {
+  const names = new Set(segments.map(({ logPath }) => basename(logPath)));
+  const vanished = [...expectedSizes].filter(([name, bytes]) => bytes > 0 && !names.has(name)).map(([name]) => {
+    const firstOffset = parseSegmentFileName(name)?.baseOffset ?? Infinity;
+    return { firstOffset, endOffset: segments.find(({ baseOffset }) => baseOffset >= firstOffset)?.baseOffset ?? 0 };
+  });
+  const bounds = { firstOffset: extent.deletedOffset, endOffset: extent.logEndOffset };
+  return union(intersection([...extent.missing, ...vanished, ...scan.gaps, ...stillLost], bounds));
+}
+
+/** Returns the file that awaits a crashed leader's missing last segment; null if there is none. See `LostSegment`. */
+export function lostSegmentFile(folder: string, found: FoundLog): Replacement | null {
+  if (!lacksLastSegment(found) || !isEndUnknown(found)) return null;
+  const { manifest, checkpoint, replay: { orphaned } } = found;
+  const baseOffset = Math.max(foundEndOf(found), checkpoint?.segmentBase ?? 0, orphaned?.baseOffset ?? 0);
+  const { position, bytes } = orphaned?.baseOffset === baseOffset
+    ? orphaned
+    : { position: 0, bytes: new Uint8Array(0) };
+  return { path: `${folder}/${lostSegmentName({ epoch: manifest?.epoch ?? 0, baseOffset, position })}`, bytes };
 }
 
 /** Returns the offset range of the segments, or null if all are empty and await no records. */
@@ -116,15 +150,15 @@ function unsyncedPositionOf({ segments, scan, replay }: FoundLog, logEndOffset: 
   return Math.max(scan.unsyncedPosition, last.sizeBytes - MAX_UNSYNCED_BYTES);
 }
 
-function isCheckpointRight(found: FoundLog, extent: LogExtent, leaderEpoch: number): boolean {
+function isCheckpointRight(found: FoundLog, extent: Extent, leaderEpoch: number): boolean {
   const { scan, state, checkpoint } = found;
   // Write a new checkpoint in two cases. If the epoch is unchanged, no other file would reveal a loss of the new
   // segment. If the old checkpoint lies in a remote segment, the next takeover would depend on the object store.
   if (state.epoch === leaderEpoch || state.live[firstScanned(state.live, checkpoint)]?.isRemote) return false;
   const foundEnd = foundEndOf(found);
   const snapshotOffset = found.snapshot === null ? 0 : found.snapshot.offset ?? -1;
-  return [found.events, state.orphans, scan.events, scan.damages].every(({ length }) => length === 0) &&
-    extent.logStartOffset === (found.manifest?.logStartOffset ?? 0) && extent.logEndOffset === foundEnd &&
+  return [found.events, found.returned, state.orphans, scan.events, scan.damages].every(({ length }) => length === 0) &&
+    extent.deletedOffset === (found.manifest?.logStartOffset ?? 0) && extent.logEndOffset === foundEnd &&
     Math.max(extent.logStartOffset, checkpoint?.highWatermark ?? 0) <= snapshotOffset && snapshotOffset <= foundEnd;
 }
 
@@ -139,23 +173,26 @@ function suspectOffsetsOf(
   found: FoundLog,
   { logStartOffset, logEndOffset }: LogExtent,
   kept: readonly Segment[],
+  lost: readonly OffsetRange[],
 ): number[] {
-  const { state, expectedSizes, scan } = found;
-  const keptNames = new Set(kept.map(({ logPath }) => basename(logPath)));
-  const lost = expectedSizes.keys().filter((name) => !keptNames.has(name) && expectedSizes.get(name)! > 0);
-  const isSuspect = suspicionBy(expectedSizes);
-  const suspects = kept.filter((segment) => segment.isDamaged || (segment.isLoaded && isSuspect(segment)));
+  const isSuspect = suspicionBy(found.expectedSizes);
+  const suspects = kept.filter((one) =>
+    one.isDamaged || one.awaitedOffset > logStartOffset || (one.isLoaded && isSuspect(one))
+  );
   return [
-    ...scan.damages.filter(({ durable }) => durable).map(({ offset }) => offset),
-    ...[...lost, ...state.orphans.map(({ name }) => name)].map((name) => parseSegmentFileName(name)?.baseOffset ?? -1),
+    ...lost.flatMap(({ firstOffset, endOffset }) => [firstOffset, endOffset - 1]),
+    ...found.state.orphans.map(({ name }) => parseSegmentFileName(name)!.baseOffset),
     ...suspects.map(({ baseOffset }) => Math.max(baseOffset, logStartOffset)),
     (kept[0]?.baseOffset ?? logEndOffset) - 1,
-    foundEndOf(found) < logEndOffset ? logEndOffset - 1 : -1,
   ].filter((offset) => offset >= logStartOffset && offset < logEndOffset);
 }
 
 /** @param stems the file names, without suffix, of the segments that stay in the log */
-function leftoversOf({ state, names, awaited }: FoundLog, stems: ReadonlySet<string>): Leftover[] {
+function leftoversOf(
+  { state, names, awaited }: FoundLog,
+  { deletedOffset }: Extent,
+  stems: ReadonlySet<string>,
+): Leftover[] {
   const dead = new Set(state.segments.filter(({ live }) => !live).map(({ stem }) => segmentFileName(stem, "log")));
   const awaitedNames = awaited.map(awaitedWalName);
   return [...names].flatMap((name): Leftover | [] => {
@@ -164,6 +201,7 @@ function leftoversOf({ state, names, awaited }: FoundLog, stems: ReadonlySet<str
     }
     if (parseWalPointer(name) !== null) return { name, kind: "WAL pointer" };
     const isNoLongerAwaited = parseAwaitedWal(name) !== null && !awaitedNames.includes(name);
-    return isNoLongerAwaited || isTemporaryName(name) ? { name, kind: "other" } : [];
+    const isDeleted = (parseLostSegment(name)?.baseOffset ?? Infinity) < deletedOffset;
+    return isNoLongerAwaited || isDeleted || isTemporaryName(name) ? { name, kind: "other" } : [];
   });
 }

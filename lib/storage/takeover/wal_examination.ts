@@ -39,6 +39,8 @@ export interface Patch {
   readonly bytes: Uint8Array;
 }
 
+type Piece = Omit<LoggedPiece, "endOffset">;
+
 /** Records that may have been acknowledged, and that neither the segment nor the WAL has. */
 export interface WalLoss {
   readonly pointer: WalPointer | AwaitedWal;
@@ -51,9 +53,13 @@ export interface WalLoss {
 }
 
 export interface WalExamination {
+  /** The bytes to write into the last segment, by ascending position. */
   readonly patches: readonly Patch[];
+  /** Set if the WAL's newest records belong to a segment that is missing. */
+  readonly orphaned?: (Patch & { readonly baseOffset: number }) | undefined;
   /** The offset below which the WAL shows the log to have been synced. */
   readonly syncedOffset: number;
+  /** The records that are still missing after the patches; null if there are none. */
   readonly loss: WalLoss | null;
 }
 
@@ -83,12 +89,15 @@ export async function examinePending(
   const last = state.live.at(-1);
   const segment = last?.epoch === pointer.epoch && !last.isRemote ? last : undefined;
   const patches = segment ? patchesFor(segment, tail.pieces) : [];
-  if (tail.damagedPaths.length === 0) return { patches, syncedOffset, loss: null };
+  const baseOffset = tail.pieces.at(-1)?.segmentBase ?? -1;
+  const isOrphaned = baseOffset > (last?.baseOffset ?? -1);
+  const orphaned = isOrphaned ? { baseOffset, ...patchesFor({ baseOffset }, tail.pieces).at(-1)! } : undefined;
+  if (tail.damagedPaths.length === 0) return { patches, orphaned, syncedOffset, loss: null };
   const { gaps } = segment
     ? await checkPatched(examiner, segment, patches)
     : { gaps: [{ firstOffset: last?.baseOffset ?? 0, endOffset: Infinity }] };
   const lost = intersection(gaps, { firstOffset: 0, endOffset: isEndKnown ? syncedOffset : Infinity });
-  return { patches, syncedOffset, loss: lossOf(pointer, tail, lost) };
+  return { patches, orphaned, syncedOffset, loss: lossOf(pointer, tail, lost) };
 }
 
 /**
@@ -102,14 +111,25 @@ export async function examineAwaited(
   awaited: AwaitedWal,
 ): Promise<AwaitedExamination> {
   const segment = state.live.find(({ baseOffset }) => baseOffset === awaited.baseOffset)!;
-  const { baseOffset, endOffset } = segment;
-  if (endOffset === null) return { mended: null, loss: null };
+  if (segment.endOffset === null) return { mended: null, loss: null };
+  const tail = await readTail(examiner, awaited);
+  const { mended, gaps } = await examineSealed(examiner, segment, tail);
+  return { mended, loss: lossOf(awaited, tail, gaps) };
+}
+
+/** Checks whether `tail` fills gaps of a sealed segment. Returns the gaps that would remain. @throws {DiskError} */
+export async function examineSealed(
+  examiner: Pick<Examiner, "disk" | "folder">,
+  segment: SegmentState,
+  tail: Pick<LoggedTail, "syncedOffset" | "isEndKnown"> & { readonly pieces: readonly Piece[] },
+) {
+  const { baseOffset } = segment;
+  const endOffset = segment.endOffset!;
   const { value: manifest } = await readManifest(examiner.disk, examiner.folder);
   const served = { firstOffset: manifest?.logStartOffset ?? 0, endOffset };
   const gapsBefore = intersection((await checkPatched(examiner, segment, [])).gaps, served);
-  if (gapsBefore.length === 0) return { mended: null, loss: null };
+  if (gapsBefore.length === 0) return { mended: null, gaps: [] };
 
-  const tail = await readTail(examiner, awaited);
   const patches = patchesFor(segment, tail.pieces);
   const syncedOffset = Math.max(tail.syncedOffset, endOffset - SKIPPED_OFFSETS);
   const { gaps, sizeBytes, end } = await checkPatched(examiner, segment, patches, syncedOffset);
@@ -123,7 +143,7 @@ export async function examineAwaited(
     : { patches, sizeBytes };
   const gapsAfter = intersection(gaps, { ...served, endOffset: hasEnd ? end.offset : endOffset });
   const isBetter = difference(gapsBefore, gapsAfter).length > 0;
-  return { mended: isBetter ? mended : null, loss: lossOf(awaited, tail, gapsAfter) };
+  return { mended: isBetter ? mended : null, gaps: gapsAfter };
 }
 
 /** Returns the size that a file of `fileBytes` would have with the patches. */
@@ -149,14 +169,6 @@ export function patchedSource(file: ScanSource, patches: readonly Patch[], sizeB
   };
 }
 
-/** Describes the offsets of a loss, for people. */
-export function lostOffsetsText({ gaps }: WalLoss): string {
-  const texts = gaps.map(({ firstOffset, endOffset }) =>
-    endOffset === Infinity ? `${firstOffset} and later, if any` : `${firstOffset} to ${endOffset - 1}`
-  );
-  return `offsets ${texts.join(", ")}`;
-}
-
 function lossOf(pointer: WalPointer, { damagedPaths, readError }: LoggedTail, gaps: OffsetRange[]): WalLoss | null {
   return gaps.length === 0 ? null : { pointer, paths: damagedPaths, gaps, readError };
 }
@@ -168,7 +180,7 @@ function readTail({ disk, clock, assignedMs, walReader, folder, origin = folder 
 }
 
 /** Turns a segment's WAL entries into writes to its file, merging entries whose byte ranges are adjacent. */
-function patchesFor({ baseOffset }: SegmentState, pieces: readonly LoggedPiece[]): Patch[] {
+function patchesFor({ baseOffset }: { readonly baseOffset: number }, pieces: readonly Piece[]): Patch[] {
   const runs: { position: number; endPosition: number; parts: Uint8Array[] }[] = [];
   for (const { position, batches } of pieces.filter(({ segmentBase }) => segmentBase === baseOffset)) {
     if (runs.at(-1)?.endPosition !== position) runs.push({ position, endPosition: position, parts: [] });
@@ -186,7 +198,7 @@ function patchesFor({ baseOffset }: SegmentState, pieces: readonly LoggedPiece[]
  *   offsets 0–100 and 102, the end is 101 if `syncedOffset` is 101 (a torn write), and 103 if it is 103 (101 is lost).
  */
 async function checkPatched(
-  { disk, folder }: Examiner,
+  { disk, folder }: Pick<Examiner, "disk" | "folder">,
   segment: SegmentState,
   patches: readonly Patch[],
   syncedOffset = 0,

@@ -9,20 +9,11 @@
 import { repairAdviceAt } from "../../base/advice.ts";
 import { type PartitionState, pendingWalPointers, segmentFileName } from "../../partition_state.ts";
 import type { Fence } from "../../volume/fence.ts";
-import { examinePending, type Examiner, type Patch, type WalLoss } from "./wal_examination.ts";
+import { examinePending, type Examiner, type WalExamination, type WalLoss } from "./wal_examination.ts";
 
 export interface WalReplayOptions extends Omit<Examiner, "disk" | "folder"> {
   readonly fence: Fence;
   readonly state: PartitionState;
-}
-
-export interface WalReplay {
-  /** The bytes to write into the last segment, by ascending position. */
-  readonly patches: readonly Patch[];
-  /** The offset below which the WAL shows the log to have been synced; 0 if it has no entries. */
-  readonly syncedOffset: number;
-  /** The records that are still missing after the patches; null if there are none. */
-  readonly loss: WalLoss | null;
 }
 
 /**
@@ -31,15 +22,18 @@ export interface WalReplay {
  * @throws {DiskError} also if the records are in a file that cannot be read. The error may be transient, so only an
  *   operator may decide to give those records up.
  */
-export async function readWalReplay({ fence, state, ...options }: WalReplayOptions): Promise<WalReplay> {
+export async function readWalReplay({ fence, state, ...options }: WalReplayOptions): Promise<WalExamination> {
   const examiner = { ...options, disk: fence.disk, folder: fence.folder };
-  const replay = { patches: [] as Patch[], syncedOffset: 0, loss: null as WalLoss | null };
+  let replay: WalExamination = { patches: [], syncedOffset: 0, loss: null };
   for (const pointer of pendingWalPointers(state)) {
-    const { patches, syncedOffset, loss } = await examinePending(examiner, state, pointer);
+    const { patches, orphaned = replay.orphaned, syncedOffset, loss } = await examinePending(examiner, state, pointer);
     if (loss?.readError) throw Object.assign(loss.readError, { message: unreadableText(loss, fence.folder) });
-    replay.patches.push(...patches);
-    replay.syncedOffset = Math.max(replay.syncedOffset, syncedOffset);
-    replay.loss ??= loss;
+    replay = {
+      patches: [...replay.patches, ...patches],
+      orphaned,
+      syncedOffset: Math.max(replay.syncedOffset, syncedOffset),
+      loss: replay.loss ?? loss,
+    };
   }
   return replay;
 }
@@ -50,7 +44,7 @@ function unreadableText({ readError }: WalLoss, folder: string): string {
 }
 
 /** Durably writes the WAL's records into the last segment, without a takeover. See {@link readWalReplay}. */
-export async function replayWal(options: WalReplayOptions): Promise<WalReplay> {
+export async function replayWal(options: WalReplayOptions): Promise<WalExamination> {
   const { fence, state } = options;
   const replay = await readWalReplay(options);
   if (replay.patches.length === 0) return replay;

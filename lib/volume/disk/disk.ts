@@ -48,6 +48,8 @@ export interface Entry {
 export interface FileStat {
   readonly size: number;
   readonly modifiedMs: number;
+  /** The number of hard links to the file, if the volume reports it. */
+  readonly linkCount?: number | undefined;
   readonly isFolder: boolean;
 }
 

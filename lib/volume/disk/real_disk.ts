@@ -222,8 +222,8 @@ export const realDisk: Disk = {
 
   async stat(path: string): Promise<FileStat> {
     try {
-      const { size, mtime, isDirectory } = await Deno.stat(path);
-      return { size, modifiedMs: mtime?.getTime() ?? 0, isFolder: isDirectory };
+      const { size, mtime, nlink, isDirectory } = await Deno.stat(path);
+      return { size, modifiedMs: mtime?.getTime() ?? 0, linkCount: nlink ?? undefined, isFolder: isDirectory };
     } catch (error) {
       throw asDiskError("stat", path, error);
     }
