@@ -9,7 +9,7 @@ import { examineAwaited, examinePending, type WalLoss } from "../storage/takeove
 import { allFilesOf, readSet, readWalFolder, setsOf } from "../storage/wal/wal_files.ts";
 import { WalReader } from "../storage/wal/wal_reader.ts";
 import { folderOf } from "../volume/disk/atomic_replace.ts";
-import { type Disk, ignoreDiskError } from "../volume/disk/disk.ts";
+import type { Disk } from "../volume/disk/disk.ts";
 import { exists } from "../volume/disk/exists.ts";
 import { listIfExists } from "../volume/disk/list_if_exists.ts";
 import { DELETED_FOLDER, WAL_FOLDER } from "../volume/layout.ts";

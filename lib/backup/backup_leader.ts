@@ -206,8 +206,12 @@ export class BackupLeader {
         await snapshots.heal(suspects);
         suspects = await this.#backUpOnce(held, url, { followsHealing: true }, progress);
       }
-      // A first round may restore a part of an unreadable segment from the backup. The second then gives up the rest.
-      for (let round = 0; acceptsLosses && round < 2 && held.state.gaps.length > 0; round++) {
+      // Restore what the backup has of the segments that stay unreadable. Their other records are then ordinary gaps.
+      if (acceptsLosses && suspects.some(({ offset }) => offset >= 0)) {
+        await snapshots.heal(suspects, true);
+        await this.#backUpOnce(held, url, { followsHealing: true }, progress);
+      }
+      if (acceptsLosses && held.state.gaps.length > 0) {
         const damaged = held.state.gaps.filter(isHole);
         await snapshots.heal(
           damaged.map(({ topic, partition, firstOffset }) => ({ topic, partition, offset: firstOffset })),

@@ -233,7 +233,8 @@ function damageTexts({ partition, lost, undecided }: PartitionDamage, dataFolder
     const { endOffset } = undecided.at(-1)!;
     texts.push(
       `${partition} may have lost the outcome of a transaction, so read_committed consumers stop at offset ` +
-        `${firstOffset}: move them to ${endOffset}, and then run kaas delete-records ${partition} --before-offset ${endOffset}`,
+        `${firstOffset}: move them to ${endOffset}, and then run ` +
+        `kaas delete-records --topic ${partition.replace("/", ":")} --before-offset ${endOffset}`,
     );
   }
   return texts;

@@ -28,7 +28,7 @@ import { getOrCreateTopic } from "../../../../lib/broker/handlers/shared/topic_c
 import { backedUpOffsetsReader } from "../../../../lib/cluster/topics/backed_up_offsets.ts";
 import { FULL_SIZES } from "../../../../lib/config/memory_plan.ts";
 import { defaultLogConfig, type LogConfig } from "../../../../lib/storage/log/log_config.ts";
-import type { LogBackup } from "../../../../lib/storage/log/log_damage.ts";
+import type { DamageOptions } from "../../../../lib/storage/log/log_damage.ts";
 import { PartitionLog } from "../../../../lib/storage/partition_log.ts";
 import type { Disk } from "../../../../lib/volume/disk/disk.ts";
 import { appendRecords } from "../../../support/brokers/admin_broker.ts";
@@ -168,7 +168,7 @@ export class BackupWorld {
     const { clock, config, topics } = this.broker;
     const { topicId } = topics.get("t")!;
     const offsets = () => backedUpOffsetsReader(disk, clock, "data")(topicId, 0);
-    const log = await this.takeOver(FOLDER, leaderEpoch, disk, { offsets, onSuspect() {} });
+    const log = await this.takeOver(FOLDER, leaderEpoch, disk, { backup: { offsets }, onSuspect() {} });
     const backups = () => backedUpLogs({ disk, config, stores: this.stores, dataFolder: "data" }, topicId, 0);
     return async () => {
       for (const offset of log.segmentBaseOffsets()) log.suspect(offset);
@@ -227,9 +227,14 @@ export class BackupWorld {
     };
   }
 
-  takeOver(folder: string, leaderEpoch: number, disk = this.broker.disk, backup?: LogBackup): Promise<PartitionLog> {
+  takeOver(
+    folder: string,
+    leaderEpoch: number,
+    disk = this.broker.disk,
+    damage?: DamageOptions,
+  ): Promise<PartitionLog> {
     const options = {
-      backup,
+      ...damage,
       leaderEpoch,
       config: defaultLogConfig,
       clock: this.broker.clock,

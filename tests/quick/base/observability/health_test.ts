@@ -98,8 +98,7 @@ Deno.test("A recently lost session or a slow folder is a problem; a stalled part
       lostSession: { how: "session expired", agoMs: 601_000 },
       controllerProblems: [],
       lostFiles: 0,
-      damagedSegments: 0,
-      awaitingWal: 0,
+      damaged: [],
       storeFailures: [],
       folders: [{ ...folder, ...ofFolder }],
       ...ofBroker,
@@ -118,4 +117,6 @@ Deno.test("A recently lost session or a slow folder is a problem; a stalled part
   assert.equal(problems({}, { freeBytes: 4 }), "false data folder d is nearly full");
   assert.equal(problems({}, { isFull: true }), "true data folder d is full");
   assert.equal(problems({ stalled: ["secret/0 is stalled"] }), "true 1 partition stalled");
+  const damaged = [{ partition: "secret/0", lost: [{ firstOffset: 5, endOffset: 10 }], undecided: [] }];
+  assert.equal(problems({ damaged }), "false 1 problem with lost records: run kaas repair --data d");
 });

@@ -374,16 +374,21 @@ for (const isOpen of [true, false]) {
 
       damage(pathOf(0), 100);
       Deno.truncateSync(pathOf(4), Deno.statSync(pathOf(4)).size / 2);
-      for (let round = 0; round < 2; round++) await maintenance.verify();
-      assert.deepEqual(lines.map(({ fields }) => [fields.firstOffset, fields.endOffset]).sort(), [[0, 1], [5, 6]]);
-      assert.deepEqual([partition.damagedSegments.size, partition.openLog !== null], [2, isOpen]);
+      await maintenance.verify();
+      assert.notEqual(partition.openLog, null);
+      await partition.heal({
+        backups: () => [],
+        storedExtent: () => Promise.resolve(undefined),
+        hasFreeSpace: () => Promise.resolve(true),
+      });
+      const lost = () => partition.damage.lost.map(({ firstOffset, endOffset }) => [firstOffset, endOffset]);
+      assert.deepEqual(lost(), [[0, 1], [5, 6]]);
       const request = { offset: 0, maxBytes: 1 << 20, minOneBatch: true, limit: "highWatermark" } as const;
       // The log that stayed open still has the intact batch in memory.
       assert.equal((await (await logOf(broker, "t")).read(request)).kind, isOpen ? "batches" : "refused");
 
       await (await logOf(broker, "t")).deleteRecords(1);
-      await maintenance.verify();
-      assert.deepEqual([...partition.damagedSegments], [pathOf(4)]);
+      assert.deepEqual(lost(), [[5, 6]]);
     });
   });
 }

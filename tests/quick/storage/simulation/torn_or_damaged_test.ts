@@ -41,9 +41,12 @@ async function recovered(
   await log.abandon();
   const bytes = change(await disk.readFile(PATH));
   await replaceFiles(disk, [{ path: PATH, bytes }]);
-  await (await takeOver(2)).abandon();
-  assert.deepEqual(await disk.readFile(PATH), bytes, "written bytes never change");
-  return await takeOver(3);
+  const successor = await takeOver(2);
+  const { sizeBytes } = successor;
+  await successor.abandon();
+  const next = await takeOver(3);
+  assert.deepEqual(await disk.readFile(PATH), bytes.subarray(0, sizeBytes), "the file ends where the log does");
+  return next;
 }
 
 Deno.test("Whichever byte of a synced batch changes, later records keep their offsets", async () => {

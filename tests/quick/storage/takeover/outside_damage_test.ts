@@ -112,10 +112,7 @@ storageTest("A takeover asks for healing if the segment of the checkpoint is los
   }
   Deno.removeSync(bench.path(logFileName(2, 20)));
   let isSuspect = false;
-  const backup = {
-    offsets: () => Promise.resolve({ firstOffset: 0, endOffset: 60 }),
-    onSuspect: () => isSuspect = true,
-  };
-  await (await bench.takeOver(4, {}, { backup })).relinquish();
+  const backup = { offsets: () => Promise.resolve({ firstOffset: 0, endOffset: 60 }) };
+  await (await bench.takeOver(4, {}, { backup, onSuspect: () => isSuspect = true })).relinquish();
   assert.ok(isSuspect);
 });

@@ -79,7 +79,7 @@ storageTest(
     addTo(bench.path(name), new Uint8Array(30).fill(0x5a));
     const log = await bench.takeOver(2);
     assert.equal(log.logEndOffset, 10);
-    assert.deepEqual([log.sizeBytes, Deno.statSync(bench.path(name)).size], [size, size + 30], "the file is unchanged");
+    assert.deepEqual([log.sizeBytes, Deno.statSync(bench.path(name)).size], [size, size]);
     await produce(log, batchOf(1));
     await bench.kill(log);
     const again = await bench.takeOver(3);
