@@ -18,7 +18,8 @@ export interface VerificationOptions {
 /** Verifies the sealed segments once, and has the log examine those that are or were damaged. @throws {DiskError} */
 export async function verifyLog(partition: Partition, options: VerificationOptions): Promise<void> {
   const { disk, random, paced } = options;
-  const segments = partition.openLog?.sealedSegments() ?? await listSealed(partition, options);
+  const log = partition.openLog;
+  const segments = log?.sealedSegments() ?? await listSealed(partition, options);
   for (const segment of rotateRandomly(segments, random)) {
     let isDamaged = true;
     try {
@@ -34,6 +35,8 @@ export async function verifyLog(partition: Partition, options: VerificationOptio
     if (!isDamaged && !wasDamaged) continue;
     await partition.opened();
     partition.openLog?.suspect(segment.baseOffset);
+    // The listed files belong to the log now, so only the log can lend the remaining ones.
+    if (log === null && partition.openLog !== null) return await verifyLog(partition, options);
   }
 }
 

@@ -1,6 +1,7 @@
 /** Damage on the volume: what consumers see of it, and what the backups keep. */
 
 import assert from "node:assert/strict";
+import { statSync } from "node:fs";
 import { ErrorCode } from "../../../lib/base/errors.ts";
 import { silentLogger } from "../../../lib/base/observability/logger.ts";
 import { WAL_LIMITS } from "../../../lib/storage/wal/write_ahead_log.ts";
@@ -363,6 +364,30 @@ for (const reader of ["a consumer", "the background verification"]) {
     disk.hook = () => {};
     assert.deepEqual(await valuesOf(wire, "t"), [..."abc"]);
     await until(async () => !/cannot get records|damaged/.test(await health()), "health to recover");
+  });
+}
+
+for (const operation of ["read", "open-read"]) {
+  Deno.test(`--accept-data-loss restores the backup's part of a file whose ${operation} fails, and drops the rest`, async () => {
+    using store = temporaryFolder();
+    const disk = new HookedDisk();
+    await using wire = await WireBroker.start({ "backup.url": store.url, ...onRequest }, { disk });
+    await backedUp(wire, "abcde", {});
+    await write(wire, "t", "fghij", VALUE_BYTES);
+    await wire.restart();
+    await write(wire, "t", "k");
+    const [path] = segmentsOf(wire);
+    // The error belongs to the file, not to its name. The handle keeps the inode number from being reused.
+    using file = Deno.openSync(path);
+    const { ino } = file.statSync();
+    const fail = failing(operation, /\.log$/);
+    disk.hook = (name, other) =>
+      statSync(other, { throwIfNoEntry: false })?.ino === ino ? fail(name, other) : undefined;
+    assert.equal((await wire.fetch("t", 0)).errorCode, ErrorCode.KAFKA_STORAGE_ERROR);
+    await until(async () => /t\/0 lacks offsets 0 to 9/.test((await tryAdmin("health", wire)).out), "health");
+    await admin("backup run --accept-data-loss", wire);
+    assert.deepEqual(await valuesOf(wire, "t"), [..."abcdek"]);
+    await until(async () => (await tryAdmin("health", wire)).code === 0, "health to recover");
   });
 }
 

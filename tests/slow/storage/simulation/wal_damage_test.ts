@@ -424,3 +424,24 @@ Deno.test("Consumers skip records whose loss was accepted, after a crash at any 
     assert.deepEqual([await consume(successor.logs[1]), successor.logs[1].awaitsWal], [ErrorCode.NONE, false]);
   }
 });
+
+Deno.test("A lost segment that is put back gets its records that were only in the WAL, after a crash at any call", async () => {
+  for (let point = 1, hasCrashed = true; hasCrashed; point++) {
+    const world = await crashedWorld();
+    const folder = folderOfPartition(1);
+    const path = `${folder}/${(await readPartitionFolder(world.disk, folder)).state.live.at(-1)!.stem}.log`;
+    const intact = await world.disk.readFile(path);
+    await world.setFile(path, null);
+    const successor = await world.node(0).lead();
+    await successor.wal.sweep(world.areNeeded);
+    await successor.write([1]);
+    await successor.stop();
+    await world.setFile(path, intact);
+    world.disk.crashAfter(world.disk.operations + point);
+    await world.node(1).lead([1]).catch(ignoreDiskError);
+    hasCrashed = world.disk.crashed;
+    await world.crash();
+    const { logs } = await assertRecovers(world);
+    assert.deepEqual(logs[1].lostOffsets, []);
+  }
+});
