@@ -48,7 +48,7 @@ spec:
           for: 1m
           labels: { severity: critical }
           annotations:
-            summary: "{{ $value }} segments are damaged. The brokers' logs name them."
+            summary: "Records are missing or unreadable in {{ $value }} places. kaas health names them, and says what to do."
         - alert: KaasBackupOld
           expr: max by (namespace, strimzi_io_cluster) (kaas_backup_age_seconds - (kaas_backup_interval_seconds > 0)) > 900
           for: 5m

@@ -144,8 +144,8 @@ async function planHealing(
 class Healing {
   /** Set if the plan leaves out a region that the volume cannot read now, and that the backup cannot replace. */
   readError: DiskError | undefined;
-  /** Whether somebody has put lost records back. Only a takeover can make use of them. */
-  #hasReturned = false;
+  /** Whether somebody has put lost records back, or removed a segment. Only a takeover can adapt the log to that. */
+  #haveFilesChanged = false;
   readonly #state: LogState;
   readonly #copies: readonly BoundedSegment[];
   /** The segments to replace, and their replacements; both in log order. */
@@ -222,7 +222,7 @@ class Healing {
     const { damage, logger, fence, folder } = this.#state;
     const message = damage.hasBackup ? "damaged records are not in the backup" : "synced records are damaged";
     for (const range of this.#remaining) logger.error(message, { folder, ...range });
-    if (this.#hasReturned && !this.helps) this.#state.stall("healed", "lost records have returned");
+    if (this.#haveFilesChanged && !this.helps) this.#state.stall("healed", "segments were put back or removed");
     if (!this.helps) return [];
     const temporaries = new Map<HealedSegment, TemporaryPath>();
     try {
@@ -267,7 +267,8 @@ class Healing {
       if (!acceptsLosses) readErrors[0] = error;
       return 0;
     });
-    if (fileBytes === 0) return { ...offsets, ...NO_FILE, segment, gaps: [offsets], readErrors };
+    this.#haveFilesChanged ||= fileBytes === undefined;
+    if (!fileBytes) return { ...offsets, ...NO_FILE, segment, gaps: [offsets], readErrors };
     const read: ScanSource["read"] = (at, into) => segment.lend(() => readAt(disk, segment.logPath, at, into));
     const file: ScanSource = acceptsLosses
       ? pastBadSectors({ read })
@@ -316,7 +317,7 @@ class Healing {
     const readable = difference(intersection([region], { firstOffset: logStartOffset, endOffset: Infinity }), gaps);
     const lost = difference(damage.lost, readable);
     const hasReturned = difference(damage.lost, lost).length > 0 && !segment?.isRemote && !damage.healingFailure;
-    this.#hasReturned ||= hasReturned;
+    this.#haveFilesChanged ||= hasReturned;
     damage.lost = union([...hasReturned ? damage.lost : lost, ...gaps]);
     if (segment) segment.isDamaged = gaps.length > 0;
   }
@@ -500,10 +501,10 @@ async function putInPlace(
   await fence.sync();
 }
 
-/** Returns 0 for a missing file. Opening the file bypasses the attribute cache of a network volume. */
-async function currentSize({ fence }: LogState, path: string): Promise<number> {
+/** Returns undefined for a missing file. Opening the file bypasses the attribute cache of a network volume. */
+async function currentSize({ fence }: LogState, path: string): Promise<number | undefined> {
   const file = await fence.open(path, "read").catch(ignoreNotFound);
-  return file ? await file.size().finally(() => file.close()) : 0;
+  return await file?.size().finally(() => file.close());
 }
 
 /** File systems with checksums report corrupt blocks as EIO. */

@@ -39,19 +39,19 @@ export class LogDamage {
     return this.lost.some((range) => contains(range, offset));
   }
 
-  /** Reports damage in a segment, at `offset` if that is known. Returns whether the backup may yet heal the damage. */
+  /** Reports damage in a segment, at `offset` if that is known. Returns whether the segment is yet to be examined. */
   suspect(segment: Segment, offset = -1): boolean {
     if (this.onSuspect !== undefined && !this.isLost(offset)) {
       this.suspects.add(segment);
       this.onSuspect();
     }
-    return this.hasBackup && this.suspects.has(segment);
+    return this.suspects.has(segment);
   }
 
   /** Like {@link suspect}, for an offset that is certainly unreadable. */
   lose(segment: Segment, offset: number): boolean {
-    const mayHeal = this.suspect(segment, offset);
+    const isPending = this.suspect(segment, offset);
     this.lost = union([...this.lost, { firstOffset: offset, endOffset: offset + 1 }]);
-    return mayHeal;
+    return isPending;
   }
 }

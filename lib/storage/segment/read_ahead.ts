@@ -2,7 +2,7 @@
  * Reads what a consumer will ask for next while it is busy with its last response. The partitions of one fetch are read
  * one after the other, but their read-aheads run side by side.
  *
- * Only raw bytes are cached, and written bytes never change. They are validated when a read takes them.
+ * Only raw bytes are cached, and the bytes of the log never change. They are validated when a read takes them.
  */
 
 import { ignoreDiskError } from "../../volume/disk/disk.ts";

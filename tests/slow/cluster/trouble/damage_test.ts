@@ -91,7 +91,7 @@ troubleTest("After SIGKILL, a corrupt batch gets CORRUPT_MESSAGE, and later reco
     await broker.restart();
     assert.equal(await append(values[20]), 20);
     await onWire(broker, async (wire) => {
-      assert.equal((await wire.fetch("orders", 5)).errorCode, ErrorCode.CORRUPT_MESSAGE);
+      await until(async () => (await wire.fetch("orders", 5)).errorCode === ErrorCode.CORRUPT_MESSAGE, "the error");
       assert.deepEqual(fetchedValues((await wire.fetch("orders", 6)).records), values.slice(6, 20));
     });
     assert.match(broker.logs(), /synced records are damaged/);

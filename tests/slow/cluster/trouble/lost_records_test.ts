@@ -9,7 +9,7 @@ import type { TestCluster } from "../../../support/brokers/cluster_load.ts";
 import { adminText, tryAdmin } from "../../../support/processes/admin.ts";
 import { type BrokerProcess, until } from "../../../support/processes/broker_process.ts";
 import { ask, healthPortOf } from "../../../support/processes/health_checks.ts";
-import { onWire, settings, untilHealth } from "./support.ts";
+import { onWire, read, settings, untilHealth } from "./support.ts";
 
 const oneBroker = { brokerCount: 1, settings };
 
@@ -108,6 +108,28 @@ clusterTest("Health reports a damaged batch that a consumer has met, also after 
   await adminText("delete-records --topic t:0 --before-offset 1 --yes", first);
   await until(async () => !/t\/0 lacks/.test((await tryAdmin("health", first)).out.split("\n\n")[0]), "health");
 });
+
+for (const isOpen of [true, false]) {
+  const name = `Consumers go on if the oldest segments of an ${isOpen ? "open" : "unopened"} log are removed by hand`;
+  clusterTest(name, oneBroker, async (cluster) => {
+    const [broker] = cluster.brokers;
+    const paths = await threeSegments(cluster);
+    await broker.terminate();
+    await broker.restart();
+    if (isOpen) await write(cluster, "g");
+    for (const path of paths.slice(0, 2)) Deno.removeSync(path);
+    await until(async () => {
+      const { errorCode } = await onWire(broker, (wire) => wire.fetch("t", 0));
+      assert.notEqual(errorCode, ErrorCode.CORRUPT_MESSAGE);
+      return errorCode === ErrorCode.OFFSET_OUT_OF_RANGE;
+    }, "the log to start later");
+    assert.deepEqual(
+      await read(cluster, "t").then((lines) => lines.join("").replaceAll(" ", "")),
+      isOpen ? "efg" : "ef",
+    );
+    await untilReported(broker, /t\/0 lacks offsets 0 to 3/);
+  });
+}
 
 for (const folder of ["t", "t/0"]) {
   clusterTest(`The folder ${folder} is served again if it is put back after a crash`, oneBroker, async (cluster) => {
