@@ -98,6 +98,7 @@ const packages: Record<string, readonly string[]> = {
     "lib/cluster",
     "lib/backup",
     "lib/registry",
+    "lib/broker/partitions",
     "lib/broker/shards",
     "lib/kubernetes",
     "lib/admin/console/server",
