@@ -15,7 +15,7 @@
  * Other flags, such as `--filter WORD`, go to `deno test`.
  */
 
-import { relative } from "node:path";
+import { relative, sep } from "node:path";
 import { pathToFileURL } from "node:url";
 import { runBatch } from "./runner/batch.ts";
 import type { Job, Result } from "./runner/job.ts";
@@ -31,10 +31,10 @@ const cores = Math.min(navigator.hardwareConcurrency, 8);
 const EXTRA_JOBS: Record<Tier, number> = { quick: 2, soak: 2, ci: 1, full: 1, release: 0 };
 
 const [tier, ...args] = Deno.args;
-const paths = args.map((arg) => relative(".", arg)).filter(isTestPath);
+const paths = args.map(inRepository).filter(isTestPath);
 const options = {
   flags: args.filter((arg) =>
-    !isTestPath(relative(".", arg)) && !/^--(pauses|(jobs|minutes|timeout)=[\d.]+)$/.test(arg)
+    !isTestPath(inRepository(arg)) && !/^--(pauses|(jobs|minutes|timeout)=[\d.]+)$/.test(arg)
   ),
   pauses: args.includes("--pauses") || tier === "soak",
 };
@@ -74,6 +74,11 @@ function reportCoverage(): void {
     const { success } = new Deno.Command(Deno.execPath(), { args, stdout: "inherit", stderr: "inherit" }).outputSync();
     if (!success) throw new Error("deno coverage failed");
   }
+}
+
+/** Returns a path as the runner spells it on every system: relative, and with slashes. */
+function inRepository(path: string): string {
+  return relative(".", path).replaceAll(sep, "/");
 }
 
 function isTestPath(path: string): boolean {

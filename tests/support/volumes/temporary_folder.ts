@@ -1,6 +1,7 @@
 /** Folders and files that are removed when their test ends. */
 
 import { writeFileSync } from "node:fs";
+import { pathToFileURL } from "node:url";
 
 /** Removed at the end of a `using` scope, or by `remove` where the owner has a life of its own. */
 export interface Temporary extends Disposable {
@@ -14,7 +15,7 @@ export interface Temporary extends Disposable {
 export function temporaryFolder(options: Deno.MakeTempOptions = {}): Temporary {
   const path = Deno.realPathSync(Deno.makeTempDirSync({ prefix: "kaas-test-", ...options }));
   const remove = () => Deno.removeSync(path, { recursive: true });
-  return { path, url: `file://${path}`, remove, [Symbol.dispose]: remove };
+  return { path, url: pathToFileURL(path).href, remove, [Symbol.dispose]: remove };
 }
 
 /** Creates a file in a temporary folder of its own. */
@@ -22,7 +23,7 @@ export function temporaryFile(name: string, content: string | Uint8Array = ""): 
   const folder = temporaryFolder();
   const path = `${folder.path}/${name}`;
   writeFileSync(path, content);
-  return { ...folder, path, url: `file://${path}` };
+  return { ...folder, path, url: pathToFileURL(path).href };
 }
 
 /** Runs `test` with the path of a temporary folder. */
