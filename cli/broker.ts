@@ -79,7 +79,7 @@ async function formerSettingsIn(dataFolder: string, stopSignal: Promise<string>)
 async function serve(settings: StartSettings, context: CommandContext, isContainer: boolean): Promise<boolean> {
   const { terminal, nextStopSignal, giveUp, reportUnhandled } = context;
   const log = { level: settings.logLevel, format: settings.logFormat ?? (terminal.outIsTerminal ? "text" : "json") };
-  const logger = createLogger({ ...log, clock: systemClock, write: terminal.out });
+  using logger = createLogger({ ...log, clock: systemClock, write: terminal.out });
   const stopSignal = nextStopSignal();
   reportUnhandled((error) => logger.error("unexpected failure; please report it", { error }));
   const { startBroker } = await import("../lib/broker/start_broker.ts");
@@ -141,6 +141,7 @@ async function serve(settings: StartSettings, context: CommandContext, isContain
     // Like the listeners, the registry serves until the handover has ended.
     await registry?.stop();
   }
+  logger.flush();
   logger.info("stopped");
   return true;
 }

@@ -2,7 +2,7 @@
 import { serveCalls } from "../lib/base/async/thread.ts";
 import { systemClock } from "../lib/base/clock.ts";
 import { metricTexts } from "../lib/base/observability/exposition.ts";
-import { createLogger, errorText, silentLogger } from "../lib/base/observability/logger.ts";
+import { createLogger, errorText, type Logger, type RootLogger, silentLogger } from "../lib/base/observability/logger.ts";
 import { otlpSettingsOf } from "../lib/base/observability/otlp/otlp_settings.ts";
 import { type RunningBroker, startBroker } from "../lib/broker/start_broker.ts";
 import { SharedUsage } from "../lib/broker/workers/shared_usage.ts";
@@ -23,12 +23,19 @@ export function serveAsWorker(): void {
 
 function workerCalls(): WorkerCalls {
   let running: Promise<RunningBroker>;
+  let logger: RootLogger;
   return {
     load() {},
-    join: (start) => new Promise((resolve, reject) => (running = startWorker(start, resolve)).catch(reject)),
+    join(start) {
+      logger = createLogger({ ...start.log, clock: systemClock, write: processTerminal().out });
+      return new Promise((resolve, reject) => {
+        running = startWorker(start, logger.with({ worker: start.worker }), resolve);
+        running.catch(reject);
+      });
+    },
     started: async () => void await running,
     superseded: async () => await (await running).superseded,
-    stop: async () => await (await running).stop(),
+    stop: async () => await (await running).stop().finally(logger.flush),
     async health() {
       const { health } = await running;
       return { livez: health.livez(), readyz: health.readyz(), healthz: health.healthz(), details: health.details() };
@@ -41,10 +48,8 @@ function workerCalls(): WorkerCalls {
   };
 }
 
-function startWorker(start: WorkerStart, onJoined: () => void): Promise<RunningBroker> {
+function startWorker(start: WorkerStart, logger: Logger, onJoined: () => void): Promise<RunningBroker> {
   const usage = new SharedUsage(start.usage, start.nowMs - systemClock.monotonicMs());
-  const logger = createLogger({ ...start.log, clock: systemClock, write: processTerminal().out })
-    .with({ worker: start.worker });
   reportUnhandled((error) => logger.error("unexpected failure; please report it", { error }));
   // The first worker has reported what is wrong with the variables.
   const otlp = otlpSettingsOf(start.environment, silentLogger);

@@ -30,7 +30,7 @@ export async function withState<T>(
   const disk = realDisk;
   const clock = systemClock;
   const random = systemRandom;
-  const logger = createLogger({ level: "warn", format: "text", clock, write: context.terminal.err });
+  using logger = createLogger({ level: "warn", format: "text", clock, write: context.terminal.err });
   const expiryMs = BrokerConfig.of().get("broker.session.timeout.ms");
   const lock = new ChangeLock({
     disk,

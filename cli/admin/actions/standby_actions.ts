@@ -63,7 +63,7 @@ export async function standby(
   const healthAddress = options.once ? null : healthAddressOf(options.healthListen ?? environment.KAAS_HEALTH_LISTEN);
   const dataFolder = absolute(await dataFolderOf(context, options));
   const format = terminal.outIsTerminal ? "text" : "json";
-  const logger = createLogger({ level: "info", format, clock: systemClock, write: terminal.out });
+  using logger = createLogger({ level: "info", format, clock: systemClock, write: terminal.out });
   let status: StandbyStatus = { pointMs: null, currentMs: systemClock.monotonicMs(), problem: null };
   // An old site's folder may take longer to prepare than a liveness probe waits.
   const health = healthAddress &&

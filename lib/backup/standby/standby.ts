@@ -105,9 +105,8 @@ export class Standby {
       this.currentMs = startMs;
     } catch (error) {
       if (error instanceof FencedError) this.#fence = null;
-      const problem = errorText(error, { forPeople: true });
-      if (problem !== this.problem) logger.warn("not following", { problem });
-      this.problem = problem;
+      this.problem = errorText(error, { forPeople: true });
+      logger.warn("not following", { problem: this.problem });
     }
     return true;
   }

@@ -26,6 +26,8 @@ export interface BrokerHealthState {
   readonly sessionMs: number;
   /** For how long no controller has reached the broker. */
   readonly controllerUnheardMs: number;
+  /** Why the controller in this broker cannot update the assignment. */
+  readonly assignmentProblem?: string | null;
   /** Partitions assigned at startup that the broker has not yet tried to open. */
   readonly toOpen: number;
   /** Set once shutdown was requested. */
@@ -52,6 +54,8 @@ export interface ControllerHealthState {
   readonly violations: readonly string[];
   /** Why the controller cannot take part in the election on Kubernetes. */
   readonly electionProblem?: string | null;
+  /** Why the controller cannot update the assignment. */
+  readonly assignmentProblem?: string | null;
   /** The watches and reconcile loops that are failing. */
   readonly operatorProblems?: readonly string[];
   /** The live brokers that do not answer the active controller. */
@@ -68,6 +72,7 @@ export interface HealthReport {
 
 /** Maximum number of stalled partitions listed by name. */
 const LISTED_PARTITIONS = 10;
+const CONTROLLER_PROBLEM = "the controller reports a problem";
 
 function verdict(reasons: readonly (string | null)[]): HealthReport {
   const real = reasons.filter((reason) => reason !== null);
@@ -97,6 +102,7 @@ export function brokerIsHealthy(state: BrokerHealthState): HealthReport {
   return verdict([
     ...brokerIsReady(state).reasons,
     volumeProblem(state),
+    controllerProblem(state.assignmentProblem),
     heartbeatProblem(state),
     ...state.volumeProblems,
     ...state.violations.map(violationText),
@@ -156,10 +162,10 @@ export function brokerProblems(
   for (const reason of brokerIsReady(state).reasons) add("ready", reason);
   // An assertion may name a topic.
   for (const text of state.violations) add("invariant", violationText(withDetails ? text : "see the log"));
-  add("controller", heartbeatProblem(state));
-  for (const text of state.controllerProblems) {
-    add("controller", `the controller reports a problem${withDetails ? `: ${text}` : ""}`);
+  for (const text of [state.assignmentProblem ?? [], state.controllerProblems].flat()) {
+    add("controller", withDetails ? controllerProblem(text) : CONTROLLER_PROBLEM);
   }
+  add("controller", heartbeatProblem(state));
   add("session", volumeProblem(state));
   add(
     "session",
@@ -223,9 +229,14 @@ export function controllerIsHealthy(state: ControllerHealthState): HealthReport 
     ...controllerIsReady(state).reasons,
     volumeProblem(state),
     ...state.violations.map(violationText),
+    state.assignmentProblem ?? null,
     ...state.operatorProblems ?? [],
     ...state.unreachedBrokers?.map((nodeId) => `cannot connect to broker ${nodeId}`) ?? [],
   ]);
+}
+
+function controllerProblem(text: string | null = null): string | null {
+  return text === null ? null : `${CONTROLLER_PROBLEM}: ${text}`;
 }
 
 /** Without heartbeats, clients are still served, but a failover takes a whole session timeout. */

@@ -7,9 +7,12 @@
  * - One event is one line, whatever its fields contain.
  * - Logging never throws and never stops the broker. A line that cannot be written is dropped, and the next successful
  *   write reports how many were.
+ * - A warning or error with the same message and fields is written at most once a minute. From the second time on it
+ *   has the fields `repeated` and `lastTime`. Lower levels tell of events, whose order matters, and are never held back.
  */
 
 import type { Clock } from "../clock.ts";
+import { RepeatedLines } from "./repeated_lines.ts";
 
 /** Levels from most to least verbose. */
 export const logLevels = ["debug", "info", "warn", "error"] as const;
@@ -34,10 +37,16 @@ export interface Logger {
   setLevel(level: LogLevel): void;
   /** Returns a logger that adds these fields to every line. */
   with(fields: LogFields): Logger;
-  /** Returns a logger that writes every line, whatever the level is set to. */
+  /** Returns a logger that writes every line, whatever the level is set to, and however often it is repeated. */
   unfiltered(): Logger;
   /** Returns the warnings and errors of the last day, oldest first; not those of {@link unfiltered}. */
   recentWarnings(): LoggedWarning[];
+}
+
+/** The logger that a process or worker creates. Disposing of it calls {@link flush}. */
+export interface RootLogger extends Logger, Disposable {
+  /** Writes the counts of the repetitions that were held back. */
+  flush(): void;
 }
 
 /** The latest line with one message, and how many there were. */
@@ -52,34 +61,47 @@ export interface LoggedWarning {
 const RECENT_MS = 24 * 3_600_000;
 const KEPT_WARNINGS = 50;
 const KEPT_CHARACTERS = 500;
+/** The counter in the name of a temporary file. Each retry of a write has another, although it fails in the same way. */
+const TEMPORARY_COUNTER = /-[0-9a-z]+\.tmp\b/g;
 
 export interface LoggerOptions {
   readonly level: LogLevel;
   readonly format: LogFormat;
-  readonly clock: Pick<Clock, "wallMs">;
+  readonly clock: Clock;
   /** Writes one line, including its newline. May throw. */
   readonly write: (line: string) => void;
 }
 
 /** Creates a logger that passes each line to `options.write`. */
-export function createLogger(options: LoggerOptions): Logger {
-  const sink: Sink = { ...options, least: logLevels.indexOf(options.level), dropped: 0, warnings: new Map() };
-  return loggerOn(sink, {});
+export function createLogger(options: LoggerOptions): RootLogger {
+  const repeats = new RepeatedLines(options.clock, (key, { count, lastMs }) => {
+    const [level, message, fields] = JSON.parse(key);
+    write(sink, level, message, { ...fields, repeated: count, lastTime: new Date(lastMs).toISOString() });
+  });
+  const sink: Sink = { ...options, least: logLevels.indexOf(options.level), dropped: 0, warnings: new Map(), repeats };
+  const flush = () => repeats.flush();
+  return { ...loggerOn(sink, {}), flush, [Symbol.dispose]: flush };
 }
 
-/** A logger that writes nothing. */
-export const silentLogger: Logger = createLogger({
-  level: "error",
+/** A logger that writes nothing, and so needs no timers for repetitions. */
+export const silentLogger: Logger = loggerOn({
   format: "json",
   clock: { wallMs: () => 0 },
   write: () => {},
-});
+  least: logLevels.indexOf("error"),
+  dropped: 0,
+  warnings: new Map(),
+  repeats: null,
+}, {});
 
-interface Sink extends LoggerOptions {
+interface Sink extends Pick<LoggerOptions, "format" | "write"> {
+  readonly clock: Pick<Clock, "wallMs">;
   least: number;
   dropped: number;
   /** By message, so that a flood of one warning hides no other. */
   readonly warnings: Map<string, LoggedWarning>;
+  /** Null if repetitions are written too. */
+  readonly repeats: RepeatedLines | null;
 }
 
 function loggerOn(sink: Sink, base: LogFields): Logger {
@@ -99,13 +121,30 @@ function loggerOn(sink: Sink, base: LogFields): Logger {
     setLevel: (level) => void (sink.least = logLevels.indexOf(level)),
     with: (fields) => loggerOn(sink, { ...base, ...fields }),
     recentWarnings: () => [...sink.warnings.values()].filter(({ atMs }) => sink.clock.wallMs() - atMs < RECENT_MS),
-    unfiltered: () => loggerOn({ ...sink, least: 0, dropped: 0, warnings: new Map() }, base),
+    unfiltered: () => loggerOn({ ...sink, least: 0, dropped: 0, warnings: new Map(), repeats: null }, base),
   };
 }
 
 function emit(sink: Sink, level: LogLevel, message: string, fields: LogFields): void {
   try {
-    if (level === "warn" || level === "error") remember(sink, level, message.slice(0, KEPT_CHARACTERS), fields);
+    if (level === "warn" || level === "error") {
+      remember(sink, level, message.slice(0, KEPT_CHARACTERS), fields);
+      if (sink.repeats?.count(keyOf(level, message, fields))) return;
+    }
+    write(sink, level, message, fields);
+  } catch {
+    sink.dropped++;
+  }
+}
+
+/** Returns what the repetitions of a line have in common, as JSON from which the line can be written again. */
+function keyOf(level: LogLevel, message: string, fields: LogFields): string {
+  const plainFields = Object.fromEntries(Object.entries(fields).map(([key, value]) => [key, plain(value)]));
+  return JSON.stringify([level, message, plainFields]).replace(TEMPORARY_COUNTER, "-*.tmp");
+}
+
+function write(sink: Sink, level: LogLevel, message: string, fields: LogFields): void {
+  try {
     if (sink.dropped > 0) {
       sink.write(lineOf(sink, "warn", "log lines were dropped: the output was not writable", { lines: sink.dropped }));
       sink.dropped = 0;

@@ -31,8 +31,6 @@ export interface SegmentMoverOptions extends Platform {
 
 export class SegmentMover {
   readonly #dueTimes: DueTimes;
-  /** The partitions whose failure has been logged. */
-  readonly #failing = new WeakSet<Partition>();
   readonly #moving = new WeakSet<Partition>();
   #isStopped = false;
 
@@ -45,7 +43,7 @@ export class SegmentMover {
     this.#isStopped = true;
   }
 
-  /** Runs one round. A failure is logged once, and tried again in the next round. */
+  /** Runs one round. A failure is logged, and tried again in the next round. */
   async run(): Promise<void> {
     const { disk, logger, config, dataFolder, session, partitions, stores } = this.options;
     const copiesOf = await latestCopies({ disk, config, stores, dataFolder }).catch(ignoreDiskError);
@@ -56,10 +54,8 @@ export class SegmentMover {
         await partition.unlessHung(
           this.#move(partition, copiesOf ?? null).finally(() => this.#moving.delete(partition)),
         );
-        this.#failing.delete(partition);
       } catch (error) {
-        if (this.#isStopped || partition.isLeaving || this.#failing.has(partition)) return;
-        this.#failing.add(partition);
+        if (this.#isStopped || partition.isLeaving) return;
         const problem = errorText(error, { forPeople: true });
         logger.error("tiering failed", { topic: partition.topic, partition: partition.index, problem });
       }

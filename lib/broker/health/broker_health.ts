@@ -166,6 +166,7 @@ export class BrokerHealth implements HealthSource {
       sinceRenewalMs: node?.membership.sinceRenewalMs() ?? this.clock.monotonicMs() - this.#startedMs,
       sessionMs: this.sessionMs,
       controllerUnheardMs: node?.controller.unheardMs ?? 0,
+      assignmentProblem: node?.controller.problem,
       toOpen: this.#isOpening ? toOpen : 0,
       isStopping: this.#isStopping,
       duties: node?.assignment.dutyCount ?? 0,

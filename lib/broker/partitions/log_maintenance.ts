@@ -8,7 +8,7 @@
  * Invariants:
  * - Partitions are handled one at a time, so that checking thousands of them blocks nothing else.
  * - An unopened partition is opened only if its files show that work may be due.
- * - A failure is logged once and retried in the next round. Other partitions are not affected.
+ * - A failure is logged and retried in the next round. Other partitions are not affected.
  */
 
 import { type Clock, finishesWithin, type Random, sleep, whenSettled, yieldToEventLoop } from "../../base/clock.ts";
@@ -46,12 +46,6 @@ export interface LogMaintenanceOptions {
 /** Partitions checked between yields to the event loop: checking an open log may involve no I/O. */
 const CHECKS_PER_TURN = 256;
 
-/** Problems already logged for a partition. */
-interface ReportedProblems {
-  readonly problems: Map<string, string>;
-  futureTimestampMs: number | null;
-}
-
 /** Interval between additional retention checks while a data folder is full. */
 const WHEN_FULL_INTERVAL_MS = 5000;
 const UNREADABLE_RETRY_MS = 15_000;
@@ -63,14 +57,12 @@ const PAUSE_STEP_MS = 15_000;
 /** Each listing or read counts as at least this much, so that the rate also bounds the operations on small files. */
 const MIN_VERIFIED_BYTES = 4 << 20;
 
-/** The result of a task that neither failed nor shows that an earlier problem is resolved. */
-const KEEP_PROBLEM = "";
-
 /** Runs the loops. */
 export class LogMaintenance {
   readonly #options: LogMaintenanceOptions;
   readonly #stopping = new AbortController();
-  readonly #reported = new WeakMap<Partition, ReportedProblems>();
+  /** The timestamp in the future that each partition was last found to have, in ms. */
+  readonly #futureTimestamps = new WeakMap<Partition, number | null>();
   readonly #retaining = new Set<Partition>();
   #lastRead: { readonly topic: string; readonly isDone: Promise<boolean>; readonly untilMs: number } | null = null;
   readonly #dueTimes: DueTimes;
@@ -129,7 +121,7 @@ export class LogMaintenance {
       await this.#guarded("compaction", partition, async () => {
         const ratio = await this.#ratioIfDue(partition);
         if (ratio !== null) due.push({ partition, ratio });
-        return KEEP_PROBLEM;
+        return null;
       });
     }
     if (due.length === 0) this.#options.cleaning.closeIfIdle();
@@ -238,8 +230,8 @@ export class LogMaintenance {
   }
 
   #warnOfFuture(partition: Partition, futureTimestampMs: number | null): void {
-    if ((this.#reported.get(partition)?.futureTimestampMs ?? null) === futureTimestampMs) return;
-    this.#reportedOf(partition).futureTimestampMs = futureTimestampMs;
+    if ((this.#futureTimestamps.get(partition) ?? null) === futureTimestampMs) return;
+    this.#futureTimestamps.set(partition, futureTimestampMs);
     if (futureTimestampMs === null) return;
     this.#options.logger.warn("timestamps in the future: retention uses the write time instead", {
       topic: partition.topic,
@@ -255,27 +247,20 @@ export class LogMaintenance {
     return typeof log === "number" || log.stalled !== null ? null : log;
   }
 
-  /**
-   * Runs a task for one partition. `run` returns a problem, null on success, or KEEP_PROBLEM if inconclusive. A problem
-   * is logged only if it differs from the last one.
-   */
+  /** Runs a task for one partition, unless that is hung. `run` returns a problem to log, or null. */
   async #guarded(task: string, partition: Partition, run: () => Promise<string | null>): Promise<void> {
     if (++this.#checks % CHECKS_PER_TURN === 0) await yieldToEventLoop();
     if (partition.isHung) return;
     let problem: string | null;
     try {
       const running = run();
-      problem = await partition.unlessHung(running) ? await running : KEEP_PROBLEM;
+      problem = await partition.unlessHung(running) ? await running : null;
     } catch (error) {
       // A topic that was deleted meanwhile has no folder any more.
       const isGone = error instanceof DiskError && error.kind === "not-found";
       problem = isGone || partition.state === "closed" || this.#stopping.signal.aborted ? null : errorText(error);
     }
-    if (problem === KEEP_PROBLEM) return;
-    if (problem === null) return void this.#reported.get(partition)?.problems.delete(task);
-    const { problems } = this.#reportedOf(partition);
-    if (problems.get(task) === problem || await this.#isGone(partition)) return;
-    problems.set(task, problem);
+    if (problem === null || await this.#isGone(partition)) return;
     this.#options.logger.error(`${task} failed`, { topic: partition.topic, partition: partition.index, problem });
   }
 
@@ -288,14 +273,6 @@ export class LogMaintenance {
     } catch (error) {
       return error instanceof DiskError && error.kind === "not-found";
     }
-  }
-
-  #reportedOf(partition: Partition): ReportedProblems {
-    let reported = this.#reported.get(partition);
-    if (reported === undefined) {
-      this.#reported.set(partition, reported = { problems: new Map(), futureTimestampMs: null });
-    }
-    return reported;
   }
 
   /** Returns false when stopping or without a session: the broker must then not change the volume. */

@@ -330,7 +330,6 @@ export class SharePartition {
     const { groupId, window, context, context: { partition: { topic, index } } } = this;
     const fields = { group: groupId, topic, partition: index };
     const backoff = new Backoff({ minMs: 100, maxMs: 5000 });
-    let reported = "";
     this.#isWritingDeadLetters = true;
     for (let dead; !this.isClosed && (dead = window.runs.filter(awaitsDeadLetter)).length > 0;) {
       try {
@@ -345,10 +344,7 @@ export class SharePartition {
       } catch (failure) {
         if (this.isClosed) break;
         const error = errorText(failure, { forPeople: true });
-        if (error !== reported) {
-          context.logger.warn("cannot write dead letters; retrying", { ...fields, error });
-        }
-        reported = error;
+        context.logger.warn("cannot write dead letters; retrying", { ...fields, error });
         await sleep(context.clock, backoff.nextMs());
       }
     }

@@ -69,6 +69,8 @@ export class Controller {
   #observed: ObservedLease | undefined;
   #stopped = false;
   #violation: string | null = null;
+  /** Since when no round has succeeded, in monotonic ms, and the last error. It outlasts a term that the error ends. */
+  #behind: { readonly sinceMs: number; error?: unknown } | null = null;
   #running: Promise<void> | null = null;
   #woken = Promise.withResolvers<void>();
   readonly #topics: TopicTracker;
@@ -91,6 +93,16 @@ export class Controller {
   /** The last assertion that has failed, and ended a term; null if none has. */
   get violation(): string | null {
     return this.#violation;
+  }
+
+  /** Why this controller has been unable to update the assignment for a session timeout; null if it has not. */
+  get problem(): string | null {
+    const { clock, lease } = this.options;
+    if (this.#behind === null || this.#stopped) return null;
+    const { sinceMs, error = "the volume or the machine is unresponsive" } = this.#behind;
+    const behindMs = clock.monotonicMs() - sinceMs;
+    if (behindMs < lease.durationMs) return null;
+    return `cannot update the assignment for ${Math.round(behindMs / 1000)} s: ${errorText(error, { forPeople: true })}`;
   }
 
   /** Guards the files in `DATA/__cluster` that only the controller writes. @throws {FencedError} between terms */
@@ -127,6 +139,7 @@ export class Controller {
     const pauseMs = this.options.lease.durationMs / 16;
     while (!this.#stopped) {
       if (host.shouldYield() || !host.shouldCampaign()) {
+        this.#behind = null;
         this.#woken = Promise.withResolvers();
         // The preferred controller sends no heartbeats, and may be dead. Start observing the controller lease now, so
         // that the wait for its expiry overlaps with the wait for that controller's presence lease.
@@ -137,8 +150,11 @@ export class Controller {
         continue;
       }
       const lease = await this.#acquire();
-      // The holder has just renewed. If that was its last renewal, a pause here would delay the failover.
-      if (lease === "held") continue;
+      if (lease === "held") {
+        this.#behind = null;
+        // The holder has just renewed. If that was its last renewal, a pause here would delay the failover.
+        continue;
+      }
       if (lease !== null) {
         this.#lease = lease;
         host.onElected(lease.epoch);
@@ -202,10 +218,13 @@ export class Controller {
     });
     while (await lease.confirm() && !this.#stopped && !host.shouldYield()) {
       this.#woken = Promise.withResolvers();
+      const behind = this.#behind ??= { sinceMs: clock.monotonicMs() };
       try {
         await term.round();
+        this.#behind = null;
         await this.#sleepUntilWoken(term.pollIntervalMs());
       } catch (error) {
+        behind.error = error;
         this.#report("controller cannot update the assignment; retrying", error);
         if (error instanceof FencedError) return;
         // Step down after an unexpected error: the next term starts from the state on the volume.

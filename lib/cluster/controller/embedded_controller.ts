@@ -103,6 +103,11 @@ export class EmbeddedController implements Component {
     return this.#controller.violation;
   }
 
+  /** See {@link Controller.problem}. */
+  get problem(): string | null {
+    return this.#controller.problem;
+  }
+
   /** For how long no controller has reached this broker, in ms. */
   get unheardMs(): number {
     return this.#isInformed() ? 0 : Math.max(0, this.options.volume.clock.monotonicMs() - this.#informedAtMs);
@@ -110,8 +115,7 @@ export class EmbeddedController implements Component {
 
   /** What a dedicated controller reports of itself. */
   get reportedProblems(): readonly string[] {
-    const { hearsController, controllerProblems } = this.options.heartbeats;
-    return hearsController ? controllerProblems : [];
+    return this.options.heartbeats.controllerProblems;
   }
 
   start(): Promise<void> {

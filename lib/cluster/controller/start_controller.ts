@@ -130,7 +130,8 @@ export async function startController(
     addressOf: (id) => listenerForBrokers(brokers.observations().find(({ record }) => record.nodeId === id)?.record),
     logIn: (exchange, certificate) => secret.logIn(exchange, certificate),
   });
-  const heartbeats = new Heartbeats({ clock, connections, brokers, problems: () => operator?.problems() ?? [] });
+  const problems = (): string[] => [controller.problem ?? [], operator?.problems() ?? []].flat();
+  const heartbeats = new Heartbeats({ clock, connections, brokers, problems });
   const controller = createController(platform, {
     volume,
     holder: name,
@@ -192,6 +193,9 @@ export async function startController(
     controller,
     whileActive(platform, active, onActive),
     controllerTopics,
+    polling(clock, brokers.pollIntervalMs(), () => {
+      if (controller.problem !== null) heartbeats.announceProblems();
+    }),
     polling(clock, brokers.pollIntervalMs(), async () => {
       // An active controller watches the brokers itself.
       if (!controller.isActive) await brokers.observe().catch(ignoreDiskError);
@@ -254,6 +258,7 @@ function controllerHealth(
   const healthState = (): ControllerHealthState => ({
     isStopping,
     electionProblem: election?.problem,
+    assignmentProblem: controller.problem,
     operatorProblems: operator?.problems(),
     unreachedBrokers: active.isActive() ? heartbeats.unreached() : [],
     isActive: active.isActive(),

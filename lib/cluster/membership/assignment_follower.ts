@@ -33,8 +33,6 @@ const POLL_INTERVAL_MS = 100;
 const INFORMED_INTERVAL_MS = 30_000;
 /** Poll interval while partitions are moving. */
 const MOVING_POLL_INTERVAL_MS = 20;
-/** Minimum time between reports of a failed check. */
-const REPORT_INTERVAL_MS = 10_000;
 
 /** Polls the assignment file. */
 export class AssignmentFollower {
@@ -43,7 +41,6 @@ export class AssignmentFollower {
   #isOutdated = false;
   #polledAtMs = -Infinity;
   readonly #watch: FileWatch;
-  #reportedAtMs = -Infinity;
   #polling: Promise<void> | null = null;
   #timer: Timer | null = null;
   #stopped = false;
@@ -122,8 +119,6 @@ export class AssignmentFollower {
     } catch (error) {
       if (error instanceof DiskError && error.kind === "not-found") return;
       if (!(error instanceof DiskError || error instanceof DamagedFileError)) throw error;
-      if (clock.monotonicMs() - this.#reportedAtMs < REPORT_INTERVAL_MS) return;
-      this.#reportedAtMs = clock.monotonicMs();
       this.options.onProblem("the assignment cannot be read", error);
     }
   }

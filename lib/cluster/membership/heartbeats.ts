@@ -82,12 +82,11 @@ export class Heartbeats implements StateChangeNotifier {
   readonly stateListeners = new Set<() => void>();
   /** When each live node last sent a heartbeat here, in monotonic ms. */
   readonly heardAtMs = new Map<number, number>();
-  /** The problems in the last heartbeat of a controller. */
-  controllerProblems: readonly string[] = [];
 
   readonly #peers = new Map<number, Peer>();
   #hearsControllerUntilMs = -Infinity;
   #heardControllerId = -1;
+  #reported = { problems: [] as readonly string[], untilMs: -Infinity };
   #announced = { version: 0, atMs: -Infinity };
   #readAtMs = -Infinity;
 
@@ -96,6 +95,11 @@ export class Heartbeats implements StateChangeNotifier {
   /** Whether another process has recently shown that it is a working controller. */
   get hearsController(): boolean {
     return this.options.clock.monotonicMs() < this.#hearsControllerUntilMs;
+  }
+
+  /** The problems that a dedicated controller has recently reported. */
+  get controllerProblems(): readonly string[] {
+    return this.options.clock.monotonicMs() < this.#reported.untilMs ? this.#reported.problems : [];
   }
 
   /** For the controller: brings the brokers' records and renewals up to date. @throws {DiskError} */
@@ -123,6 +127,11 @@ export class Heartbeats implements StateChangeNotifier {
   /** For the controller, when its term has ended. */
   announceResignation(): void {
     this.#broadcast({ controllerState: ControllerState.RESIGNED });
+  }
+
+  /** For a dedicated controller whose rounds fail, and which therefore announces no assignment. */
+  announceProblems(): void {
+    this.#broadcast({});
   }
 
   announceStateChange(): void {
@@ -206,9 +215,11 @@ export class Heartbeats implements StateChangeNotifier {
     if (heartbeat.controllerState === ControllerState.ACTIVE) {
       this.#hearsControllerUntilMs = clock.monotonicMs() + this.#silenceMs;
       this.#heardControllerId = heartbeat.brokerId;
-      this.controllerProblems = heartbeat.problems;
       for (const listener of this.assignmentListeners) listener(heartbeat.currentMetadataOffset);
     } else if (heartbeat.controllerState === ControllerState.RESIGNED) this.#hearsControllerUntilMs = -Infinity;
+    if (heartbeat.controllerState === ControllerState.ACTIVE || heartbeat.problems.length > 0) {
+      this.#reported = { problems: heartbeat.problems, untilMs: clock.monotonicMs() + this.#silenceMs };
+    }
     if (heartbeat.stateChanged) { for (const listener of this.stateListeners) listener(); }
     this.#hear(decoded(heartbeat.record));
     const { record } = membership!;

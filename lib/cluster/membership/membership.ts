@@ -281,7 +281,6 @@ export class Membership implements Session {
       return this.#superseded.resolve(`node id ${this.nodeId} was taken by a broker on ${loss.by.process.host}`);
     }
     if (loss.kind === "removed") return this.#superseded.resolve(FOLDER_GONE);
-    let reported: string | undefined;
     while (!this.#stopped) {
       try {
         if (!await exists(this.options.disk, this.#path)) return this.#superseded.resolve(FOLDER_GONE);
@@ -296,8 +295,7 @@ export class Membership implements Session {
         }
         if (error instanceof UnknownFormatError) return this.#superseded.resolve(error.message);
         if (!(error instanceof DiskError)) reportError(error);
-        else if (error.kind !== reported) {
-          reported = error.kind;
+        else {
           const advice = adviceIfFull(error, this.options.dataFolder);
           logger.error("cannot start a new session: volume error", { error: error + advice });
         }

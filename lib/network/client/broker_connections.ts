@@ -28,8 +28,6 @@ const TIMEOUT_MS = 5000;
 /** The connections to other brokers, by node id. */
 export class BrokerConnections {
   readonly #connections = new Map<number, Connection>();
-  /** Brokers at which the last authentication failed. Each is logged once. */
-  readonly #refusing = new Set<number>();
   /** Brokers at whose address nothing was listening at the last attempt to connect. */
   readonly #absent = new Set<number>();
   #isClosed = false;
@@ -96,15 +94,12 @@ export class BrokerConnections {
         if (!(error instanceof ConnectionFailure)) this.#report(nodeId, error);
         throw error;
       });
-      this.#refusing.delete(nodeId);
       return lifetimeMs ?? 0;
     };
     return { socket, logIn };
   }
 
   #report(broker: number, error: unknown): void {
-    if (this.#refusing.has(broker)) return;
-    this.#refusing.add(broker);
     this.options.logger?.warn("cannot authenticate to another broker", {
       broker,
       error: errorText(error, { forPeople: true }),

@@ -16,8 +16,6 @@ import type { ListenerInfo } from "./handler.ts";
 import { listenOn } from "./listener_sockets.ts";
 
 const ACCEPT_BACKOFF = { minMs: 10, maxMs: 1000 };
-/** Accept failures are logged at most this often. */
-const LOG_INTERVAL_MS = 10_000;
 /** In a burst of connections, the listener yields to open connections after this many accepts. */
 const ACCEPTS_PER_TURN = 4;
 
@@ -86,7 +84,6 @@ export class BrokerListener {
     const { signal } = this.#stop;
     const backoff = new Backoff(ACCEPT_BACKOFF);
     let accepted = 0;
-    let loggedAtMs = -Infinity;
     while (!signal.aborted) {
       let socket: AcceptedSocket;
       try {
@@ -94,10 +91,7 @@ export class BrokerListener {
       } catch (error) {
         if (signal.aborted) return;
         if (hasClientLeft(error)) continue;
-        if (clock.monotonicMs() >= loggedAtMs + LOG_INTERVAL_MS) {
-          loggedAtMs = clock.monotonicMs();
-          logger.error("connections cannot be accepted", { listener: this.info.name, error });
-        }
+        logger.error("connections cannot be accepted", { listener: this.info.name, error });
         await sleep(clock, backoff.nextMs(), signal).catch(() => {});
         continue;
       }

@@ -140,9 +140,7 @@ export class ListenerTls {
       const problem = `listener ${listener}: ${[source.title, ...source.paths].join(" ")}: ${
         errorText(error, { forPeople: true })
       }`;
-      if (source.applied && problem !== source.problem) {
-        logger.error("TLS files refused; keeping the previous ones", { problem });
-      }
+      if (source.applied) logger.error("TLS files refused; keeping the previous ones", { problem });
       source.problem = problem;
     }
   }

@@ -80,7 +80,6 @@ export class StateFile<T extends object> {
   readonly #access = new Mutex();
   #current: { readonly value: T; readonly isStored: boolean } | null = null;
   #isLost = false;
-  #problem = "";
   #timers: Timer[] = [];
 
   constructor(private readonly options: StateOptions, private readonly format: StateFormat<T>) {
@@ -176,7 +175,7 @@ export class StateFile<T extends object> {
           repairAdvice(this.options.dataFolder)
         }`,
       );
-    } else this.#problem = "";
+    }
     if (kind === "present") return value === this.#current?.value ? value : this.#use(value, true);
     const { initial, fallback = initial } = this.format;
     const assumed = this.#isLost ? fallback : initial;
@@ -197,8 +196,7 @@ export class StateFile<T extends object> {
   }
 
   #report(problem: string, fields: Record<string, string> = {}): void {
-    if (problem !== this.#problem) this.options.logger.error(problem, { file: this.#file.path, ...fields });
-    this.#problem = problem;
+    this.options.logger.error(problem, { file: this.#file.path, ...fields });
   }
 }
 
