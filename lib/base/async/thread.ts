@@ -38,13 +38,15 @@ interface Call {
   reject(error: Error): void;
 }
 
-export interface ThreadOptions<Failure> {
+export interface ThreadOptions<Message, Failure> {
   /** Selects what the thread runs; see `main.ts`. */
   readonly name: ThreadName | "console" | "worker";
   /** The program's main module. When evaluated in a thread, it runs that thread. */
   readonly module: string;
   /** Whether messages travel in arrays; see {@link batchingSender}. */
   readonly isBatched?: boolean;
+  /** Returns the ports that move to the thread with a message. Not for batched messages. */
+  portsOf?(message: Message): MessagePort[];
   /** Rebuilds an error, since error classes are lost between threads. */
   errorOf(failure: Failure): Error;
   /** Throws unless `count` file descriptors are free. */
@@ -53,7 +55,7 @@ export interface ThreadOptions<Failure> {
 
 /** The main thread's handle on a thread. `Message` is the type sent to it; a call is a message with an `id`. */
 export class Thread<Message, Failure> {
-  readonly #options: ThreadOptions<Failure>;
+  readonly #options: ThreadOptions<Message, Failure>;
   #worker: Worker | null = null;
   /** Messages queued until the thread is ready; null once it is. */
   #queued: Message[] | null = null;
@@ -61,7 +63,7 @@ export class Thread<Message, Failure> {
   #lastId = 0;
   #post: (message: Message) => void = () => {};
 
-  constructor(options: ThreadOptions<Failure>) {
+  constructor(options: ThreadOptions<Message, Failure>) {
     this.#options = options;
   }
 
@@ -103,10 +105,10 @@ export class Thread<Message, Failure> {
   }
 
   #start(): Worker {
-    const { name, module, errorOf } = this.#options;
+    const { name, module, errorOf, portsOf } = this.#options;
     this.#options.requireDescriptors(START_DESCRIPTORS);
     const worker = new Worker(module, { type: "module", name });
-    const post = (data: unknown) => worker.postMessage(data);
+    const post = (data: unknown) => worker.postMessage(data, portsOf?.(data as Message) ?? []);
     this.#post = this.#options.isBatched ? batchingSender(post) : post;
     this.#queued = [];
     const receive = (data: FromThread<Failure>) => {

@@ -1,9 +1,9 @@
 /**
  * Runs compaction on a low-priority helper thread, so that it does not slow down clients. The main thread keeps the
- * log, its segment list and all durable state. The thread only gets the files to read and write.
+ * log, its segment list and all durable state. It also lends its disk, so a hung file counts for its partition only.
  *
  * Invariants:
- * - When a task is reported as finished, the thread has none of its files open.
+ * - When a task is reported as finished, none of its files is open.
  * - The thread serves only the latest pass. An earlier one, left behind while its partition hung, is interrupted.
  * - A cancellation takes effect within a few ms, unless the machine is too busy to run low-priority threads.
  */
@@ -11,6 +11,7 @@
 import { textOfFailure, Thread } from "../../base/async/thread.ts";
 import { type Clock, repeat } from "../../base/clock.ts";
 import { DiskError, type DiskErrorKind } from "../../volume/disk/disk.ts";
+import { LentDisk } from "../../volume/disk/lent_disk.ts";
 import { requireDescriptors } from "../../volume/disk/machine.ts";
 import { CleaningInterrupted, UncleanableError } from "./cleaner_pace.ts";
 import { CleanerThrottle } from "./cleaner_throttle.ts";
@@ -26,8 +27,8 @@ const IDLE_MS = 60_000;
 
 /** Messages to the thread. Only calls get a response. */
 export type CleanerMessage =
-  /** `throttle` is the shared memory of a {@link CleanerThrottle}. */
-  | { readonly kind: "begin"; readonly plan: CleaningPlan; readonly throttle: SharedArrayBuffer }
+  /** `throttle` is the shared memory of a {@link CleanerThrottle}, and `port` leads to a {@link LentDisk}. */
+  | { readonly kind: "begin"; readonly plan: CleaningPlan; readonly throttle: SharedArrayBuffer; port: MessagePort }
   | { readonly kind: "call"; readonly id: number; readonly method: keyof CleaningTask; readonly parameters: unknown[] };
 
 /** A serialized error. Error classes are lost between threads. */
@@ -71,28 +72,38 @@ export class CleanerThread implements CleaningExecutor {
   #usedMs = -Infinity;
   /** The throttle of the current pass. */
   #throttle = new CleanerThrottle();
+  /** The disk of the current pass. */
+  #disk: LentDisk | null = null;
   #requests = 0;
   /** When the latest request was seen, monotonic ms. */
   #requestedMs = -Infinity;
 
   constructor(options: CleanerThreadOptions) {
     this.#options = options;
-    this.#thread = new Thread({ name: "cleaner", module: options.module, requireDescriptors, errorOf });
+    const portsOf = (message: CleanerMessage) => message.kind === "begin" ? [message.port] : [];
+    this.#thread = new Thread({ name: "cleaner", module: options.module, requireDescriptors, errorOf, portsOf });
   }
 
   /** Starts a pass, and interrupts the one before. */
-  begin(plan: CleaningPlan, { throwIfAborted }: CleaningParts): CleaningTask {
-    this.#throttle.isEnding = true;
+  begin(plan: CleaningPlan, { disk, throwIfAborted }: CleaningParts): CleaningTask {
+    this.#endPass();
     const throttle = this.#throttle = new CleanerThrottle();
+    const lent = this.#disk = new LentDisk(disk);
     this.#updateThrottle();
-    this.#thread.send({ kind: "begin", plan, throttle: throttle.memory });
-    // Refuse calls of an interrupted pass: with the next pass's key table, it would drop the latest values.
-    const ifCurrent = <T>(call: () => Promise<T>) =>
-      throttle.isEnding ? Promise.reject(new CleaningInterrupted("the compaction pass was interrupted")) : call();
+    this.#thread.send({ kind: "begin", plan, throttle: throttle.memory, port: lent.port });
+    const ifCurrent = async <T>(call: () => Promise<T>) => {
+      try {
+        // Refuse calls of an interrupted pass: with the next pass's key table, it would drop the latest values.
+        if (lent !== this.#disk) throw new CleaningInterrupted("the compaction pass was interrupted");
+        return await call();
+      } finally {
+        if (lent !== this.#disk || !this.#thread.isRunning) await lent.close();
+      }
+    };
     return {
       collectKeys: (...parameters) => ifCurrent(() => this.#watched("collectKeys", parameters, throwIfAborted)),
       write: (...parameters) => ifCurrent(() => this.#watched("write", parameters, throwIfAborted)),
-      finish: (...parameters) => this.#call("finish", parameters),
+      finish: (...parameters) => ifCurrent(() => this.#call("finish", parameters)),
       findings: () => ifCurrent(() => this.#call("findings", [])),
     };
   }
@@ -102,8 +113,14 @@ export class CleanerThread implements CleaningExecutor {
   }
 
   close(): void {
-    this.#throttle.isEnding = true;
+    this.#endPass();
     this.#thread.end();
+  }
+
+  #endPass(): void {
+    this.#throttle.isEnding = true;
+    void this.#disk?.close();
+    this.#disk = null;
   }
 
   #updateThrottle(): void {

@@ -1,10 +1,9 @@
-/** The cleaner thread: executes the calls of `cleaner_thread.ts` on the real disk. */
+/** The cleaner thread: executes the calls of `cleaner_thread.ts`. */
 
 import { serveCalls } from "../../base/async/thread.ts";
 import { systemClock } from "../../base/clock.ts";
-import type { FileHandle } from "../../volume/disk/disk.ts";
+import { BorrowedDisk } from "../../volume/disk/lent_disk.ts";
 import { lowerThreadPriority, sleepThread } from "../../volume/disk/machine.ts";
-import { realDisk } from "../../volume/disk/real_disk.ts";
 import { CleaningInterrupted } from "./cleaner_pace.ts";
 import { type CleanerMessage, failureOf } from "./cleaner_thread.ts";
 import { CleanerPace } from "./cleaner_thread_pace.ts";
@@ -25,10 +24,11 @@ export function serveAsCleaner(): void {
   lowerThreadPriority();
   // Kept until the next pass: V8 discards optimized code for an object shape once no such object is left.
   let work: CleaningTask | null = null;
-  // Output files that are not synced and closed yet, by path. Kept across passes: an interrupted pass may leave one.
-  const unfinished = new Map<string, FileHandle>();
+  let disk: BorrowedDisk | null = null;
   const answer = (message: CleanerMessage) => {
     if (message.kind === "call") return Reflect.apply(work![message.method], work, message.parameters);
+    disk?.end(new CleaningInterrupted("the compaction pass was interrupted"));
+    disk = new BorrowedDisk(message.port);
     const throttle = new CleanerThrottle(message.throttle);
     const throwIfAborted = () => {
       if (throttle.isEnding) throw new CleaningInterrupted("compaction was cancelled");
@@ -39,7 +39,7 @@ export function serveAsCleaner(): void {
       runMs: () => throttle.isServing ? RUN_MS.whileServing : RUN_MS.otherwise,
       yieldFor: (owedMs) => sleepThread(Math.max(owedMs, throttle.isServing ? PAUSE_MS : 0)),
     });
-    work = new InlineCleaningTask(message.plan, { disk: realDisk, throwIfAborted, pace }, unfinished);
+    work = new InlineCleaningTask(message.plan, { disk, throwIfAborted, pace });
   };
   serveCalls({ answer, failureOf });
 }

@@ -67,7 +67,7 @@ export interface CleaningTask {
 }
 
 export interface CleaningParts {
-  readonly disk: UnfencedDisk;
+  readonly disk: Pick<UnfencedDisk, "open">;
   /** Called after each wait. Throws to abort the pass. */
   throwIfAborted(): void;
 }
@@ -97,16 +97,11 @@ export class InlineCleaningTask implements CleaningTask {
   readonly #last: LastRecords;
   readonly #collector: KeyCollector;
   #cleaner: BatchCleaner | null = null;
-  readonly #unfinished: Map<string, FileHandle>;
+  /** The open files that await {@link finish}, by path. */
+  readonly #unfinished = new Map<string, FileHandle>();
   readonly #buffers: BufferPool;
 
-  /** @param unfinished the open files that await {@link finish}, by path */
-  constructor(
-    plan: CleaningPlan,
-    parts: CleaningParts & { readonly pace: Pace },
-    unfinished = new Map<string, FileHandle>(),
-  ) {
-    this.#unfinished = unfinished;
+  constructor(plan: CleaningPlan, parts: CleaningParts & { readonly pace: Pace }) {
     this.#plan = plan;
     this.#parts = parts;
     const { dedupeBytes: maxBytes, loadFactor, secret, cleanedUpTo, aborted } = plan;

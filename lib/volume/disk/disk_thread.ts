@@ -19,12 +19,11 @@ import {
 } from "./disk.ts";
 import { type MachineLocks, requireDescriptors } from "./machine.ts";
 import { realDisk } from "./real_disk.ts";
+import { SharedBuffers } from "./shared_buffers.ts";
 import { asDiskError } from "./system_errors.ts";
 
 /** A thread is blocked if it begins none of its waiting calls between two checks. */
 const CHECK_INTERVAL_MS = 500;
-/** Reads and writes pass through shared buffers of this size. */
-const BUFFER_BYTES = 1 << 20;
 
 /** Matches the files whose syncs clients wait for: segments, journals and write-ahead logs. */
 const COMMITTED_TO = /\.(log|wal)$/;
@@ -75,7 +74,7 @@ export class DiskThread {
   /** The number of calls in flight plus open files. The thread is idle at 0. */
   #uses = 0;
   #idle: Timer | null = null;
-  readonly #buffers: Uint8Array[] = [];
+  readonly #buffers = new SharedBuffers();
 
   /**
    * @param module the program's main module
@@ -134,18 +133,7 @@ export class DiskThread {
     this.#count(1);
     return {
       path,
-      read: (position, into) =>
-        this.#inPieces(into.length, async (at, buffer) => {
-          const count = await this.call<number>("read", path, [position + at, buffer], handle);
-          into.set(buffer.subarray(0, count), at);
-          return count;
-        }),
-      write: async (position, bytes) =>
-        void await this.#inPieces(bytes.length, async (at, buffer) => {
-          buffer.set(bytes.subarray(at, at + buffer.length));
-          await this.call("write", path, [position + at, buffer], handle);
-          return buffer.length;
-        }),
+      ...this.#buffers.methodsFor((method, position, buffer) => this.call(method, path, [position, buffer], handle)),
       sync: () => this.call("sync", path, [], handle),
       truncate: (size) => this.call("truncate", path, [size], handle),
       size: () => this.call("size", path, [], handle),
@@ -153,20 +141,6 @@ export class DiskThread {
       close: () =>
         closing ??= this.insist("close", path, [], handle).catch(ignoreDiskError).then(() => this.#count(-1)),
     };
-  }
-
-  /** Moves `length` bytes through a shared buffer. Returns the sum of `move`'s counts; a short count ends the loop. */
-  async #inPieces(length: number, move: (at: number, buffer: Uint8Array) => Promise<number>): Promise<number> {
-    const buffer = this.#buffers.pop() ?? new Uint8Array(new SharedArrayBuffer(BUFFER_BYTES));
-    try {
-      for (let done = 0;;) {
-        const count = await move(done, buffer.subarray(0, length - done));
-        done += count;
-        if (done === length || count < BUFFER_BYTES) return done;
-      }
-    } finally {
-      this.#buffers.push(buffer);
-    }
   }
 
   #send(method: DiskCall["method"], args: unknown[], handle?: number): Promise<unknown> {
@@ -194,7 +168,7 @@ export class DiskThread {
     if (this.#uses > 0 || this.idleMs === undefined) return;
     this.#idle = this.clock.schedule(this.idleMs, () => {
       this.#thread.end();
-      this.#buffers.length = 0;
+      this.#buffers.clear();
     });
   }
 }
