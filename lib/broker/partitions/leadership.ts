@@ -13,6 +13,7 @@ import { errorText, type Logger } from "../../base/observability/logger.ts";
 import {
   type Assignment,
   hasManualReplicas,
+  hasTopic,
   leadershipKey,
   type PartitionAssignment,
   type Vacancy,
@@ -157,7 +158,6 @@ export class Leadership implements TopicListener, MembershipListener {
     await membership.confirm();
     const before = this.options.assignment.partitions;
     this.options.assignment.update(assignment);
-    this.options.propagation.noteRemovals(changed);
     this.options.propagation.reconcile(changed, topics);
     const known = new Set(
       assignment.topics?.filter(({ name, topicId }) => topics.get(name)?.topicId === topicId).map(({ name }) => name),
@@ -209,6 +209,10 @@ export class Leadership implements TopicListener, MembershipListener {
       else current.delete(name);
     }
     await topics.reloadEach(changed.difference(current));
+    for (const name of changed) {
+      const former = view.topicOf(name);
+      if (former !== undefined && topics.isInDoubt(name) && !hasTopic(assignment, former)) await topics.withdraw(former);
+    }
     return changed;
   }
 

@@ -14,7 +14,6 @@ import type { AssignmentView } from "./assignment_view.ts";
 const POLL_MS = 10;
 /** Longest time that a creation waits for the other brokers. The client's next request may go to any of them. */
 const RESPONSE_WAIT_MS = 1000;
-const REMEMBERED_REMOVALS = 10_000;
 const RECONCILE_BACKOFF = { minMs: 1000, maxMs: 60_000 };
 
 export interface TopicPropagationOptions {
@@ -28,8 +27,6 @@ export interface TopicPropagationOptions {
 export class TopicPropagation {
   /** Deleted topics whose files may still be open on some broker, by topic id. */
   readonly #closing = new Map<string, Promise<void>>();
-  /** By name, oldest first: the version of the assignment in which a topic was found to be gone. */
-  readonly #removedIn = new Map<string, number>();
   /** The topics that differed from the last assignment. */
   #suspects = new Set<string>();
   readonly #backoff = new Backoff(RECONCILE_BACKOFF);
@@ -61,22 +58,12 @@ export class TopicPropagation {
     const { clock, assignment } = this.options;
     const waits = [...assignment.topicsInAnyCase(name)].filter(({ topicId }) => topics.getById(topicId) === undefined)
       .map((former) => this.closedEverywhere(former));
-    const version = this.#removedIn.get(name);
-    if (version !== undefined) waits.push(this.#appliedEverywhere(version, timeoutMs + RESPONSE_WAIT_MS));
+    const key = name.toLowerCase();
+    const removal = assignment.latest?.removed?.findLast((removed) => removed.name === key);
+    if (removal !== undefined) waits.push(this.#appliedEverywhere(removal.version, timeoutMs + RESPONSE_WAIT_MS));
     if (waits.length === 0) return;
     if (!await finishesWithin(clock, timeoutMs, Promise.all(waits)) || !this.#mayWait) {
       throw new ChangeTimeoutError(name, "tell all brokers of the deletion of");
-    }
-    this.#removedIn.delete(name);
-  }
-
-  /** Notes which of these changed topics the latest assignment no longer has. */
-  noteRemovals(names: Iterable<string>): void {
-    const { assignment } = this.options;
-    for (const name of names) {
-      this.#removedIn.delete(name);
-      if (!assignment.topicOf(name)) this.#removedIn.set(name, assignment.latest!.assignmentVersion);
-      if (this.#removedIn.size > REMEMBERED_REMOVALS) this.#removedIn.delete(this.#removedIn.keys().next().value!);
     }
   }
 

@@ -25,6 +25,7 @@ import {
   haveSameTopics,
   leadershipKey,
   type PartitionAssignment,
+  type RemovedTopic,
 } from "../membership/assignment.ts";
 import { asksForRebalance, type BalancePolicy } from "../membership/balance_policy.ts";
 import type { Release } from "../membership/broker_record.ts";
@@ -69,6 +70,8 @@ export interface PlannedTopic {
 export interface PlanInput {
   readonly previous: Assignment | null;
   readonly topics: readonly PlannedTopic[];
+  /** Recorded with the next change; see `removed_topics.ts`. */
+  readonly removed?: RemovedTopic[];
   /** Kinds of coordinators with their numbers of shards. */
   readonly coordinators: readonly { readonly name: string; readonly partitionCount: number }[];
   readonly brokers: readonly PlannedBroker[];
@@ -147,6 +150,7 @@ export function planAssignment(input: PlanInput): Assignment | null {
     })),
     partitions,
     topics: input.topics.map(({ name, topicId, revision, digest }) => ({ name, topicId, revision, digest })),
+    removed: input.removed?.length ? input.removed : undefined,
     coordinators: coordinators.flat(),
     balance: input.balance,
     rebalance: isDone ? "done" : mayRebalance ? "running" : "due",

@@ -3,6 +3,7 @@
  * deleted topic's files until no broker has them open.
  */
 import { type Clock, until } from "../../base/clock.ts";
+import { DEFAULT_CHANGE_TIMEOUT_MS } from "../../volume/state/change_lock.ts";
 import type { LeaseWatch } from "../lease/lease_watch.ts";
 import { type Assignment, hasTopic } from "../membership/assignment.ts";
 import type { BrokerRecord } from "../membership/broker_record.ts";
@@ -49,7 +50,10 @@ export class ControllerTopics implements TopicListener {
     this.#stopped = true;
   }
 
-  /** Resolves when the partitions have leaders, or cannot get any. The operator does nothing else meanwhile. */
+  /**
+   * Resolves when the partitions have leaders, or cannot get any. The operator does nothing else meanwhile, so the wait
+   * is bounded: a recreated topic gets no leaders while a slow broker serves the former one.
+   */
   async partitionsAdded(topic: Topic): Promise<void> {
     const { clock, brokers } = this.options;
     this.#controller.topicChanged(topic.name);
@@ -58,7 +62,7 @@ export class ControllerTopics implements TopicListener {
       this.#assignment!.partitions.filter((entry) => entry.topic === topic.name).length >= topic.partitionCount;
     const canAssign = () => this.#isActive && brokers.observations().some(({ alive }) => alive);
     const isDeleted = () => this.#topics.getById(topic.topicId) === undefined;
-    await until(clock, () => known() || isDeleted() || !canAssign(), { intervalMs: POLL_MS });
+    await until(clock, () => known() || isDeleted() || !canAssign(), { intervalMs: POLL_MS, timeoutMs: DEFAULT_CHANGE_TIMEOUT_MS });
   }
 
   topicAltered(name: string): void {

@@ -18,6 +18,7 @@ import { brokerIdOf, byBroker, retiredWorkers } from "../membership/worker_ids.t
 import { planAssignment, type PlanInput, type PlannedBroker, type PlannedTopic } from "./assignment_plan.ts";
 import { PlanSchedule } from "./plan_schedule.ts";
 import { PlanningInputs, type PlanningReader } from "./planning_inputs.ts";
+import { pendingRemovals, withoutReusedNames } from "./removed_topics.ts";
 import type { TopicTracker } from "./topic_tracker.ts";
 import { UnreachableBrokers } from "./unreachable_brokers.ts";
 
@@ -88,6 +89,7 @@ export class Planner {
     const live = observed.flatMap(({ record, alive }) => alive ? record : []);
     // A broker that has not applied the current assignment may lead partitions that are not in it.
     const isBehind = previous !== null && live.some((record) => record.assignmentVersion < previous.assignmentVersion);
+    const removals = pendingRemovals(previous, live);
     const leaderChoices = leaderChoicesOf(previous, observed);
     // Unfinished takeovers count against the limit on moves. Otherwise more partitions would be closed, and
     // unavailable, while their new leaders are still busy opening others.
@@ -107,7 +109,7 @@ export class Planner {
     const states = brokers.map(({ released: _, ...state }) => state);
     const releases = brokers.flatMap(({ id, released }) => released.map((release) => [id, release]));
     const basis = {
-      state: JSON.stringify([states, controller.epoch, inputs.fingerprint, room, defersRebalance]),
+      state: JSON.stringify([states, controller.epoch, inputs.fingerprint, room, defersRebalance, removals.length]),
       requests: new Set([...releases, ...leaderChoices].map((request) => JSON.stringify(request))),
       previous,
       isBehind,
@@ -115,7 +117,7 @@ export class Planner {
     };
     if (!this.#schedule.isDue(basis)) return null;
 
-    const topics = this.options.topics.topicsAfter(previous);
+    const { topics, removed } = withoutReusedNames(this.options.topics.topicsAfter(previous), previous, removals);
     this.#firstLeaderEpoch ??= await this.options.reader.firstLeaderEpoch();
     const epochs = await this.#readEpochs(topics, brokers.flatMap(({ released }) => released), previous);
     const wanted = new PartitionMap(
@@ -125,6 +127,7 @@ export class Planner {
     const next = planAssignment({
       previous,
       topics,
+      removed,
       coordinators,
       brokers,
       controller,

@@ -47,6 +47,13 @@ const topicSchema = z.looseObject({
   digest: z.int().optional(),
 });
 
+const removedTopicSchema = z.looseObject({
+  /** In lower case. */
+  name: z.string(),
+  /** The first assignment version without the topic. */
+  version: z.int(),
+});
+
 const vacancySchema = z.looseObject({
   cause: z.string(),
   /** When the former leader stopped serving, by its wall clock. If it died, its last renewal. */
@@ -79,6 +86,8 @@ export const assignmentSchema = z.looseObject({
   partitions: z.array(partitionSchema),
   /** The topics of `partitions`. */
   topics: z.array(topicSchema).optional(),
+  /** The topics that some broker may still serve, although they have left; see `removed_topics.ts`. */
+  removed: z.array(removedTopicSchema).optional(),
   /** Shards of the coordinators' state; `topic` is the kind of coordinator. */
   coordinators: z.array(partitionSchema).optional(),
   /** The policy used to plan this assignment. */
@@ -93,6 +102,9 @@ export type PartitionAssignment = z.infer<typeof partitionSchema>;
 
 /** One topic. Brokers reread it from the volume when its entry changes. */
 export type AssignedTopic = z.infer<typeof topicSchema>;
+
+/** A topic that has left the assignment. */
+export type RemovedTopic = z.infer<typeof removedTopicSchema>;
 
 /** Partitions that have just got a new leader. Without this hint, a takeover is slower and has no metrics. */
 export type Vacancy = z.infer<typeof vacancySchema>;

@@ -120,6 +120,8 @@ export class Topics {
   readonly #postponed = new Set<string>();
   /** Topics that could not be reread yet, or are no longer served although their deletion may still fail. */
   readonly #inDoubt = new Set<string>();
+  /** The topics that are no longer served, but whose end is known only once they can be reread. By name. */
+  readonly #withdrawn = new Map<string, Topic>();
   /** The snapshots of the topics that this process created, until they are reread or changed. */
   readonly #created = new WeakSet<Topic>();
   /** The partition counts in the assignment, by topic id, while the topics are loaded. */
@@ -221,6 +223,15 @@ export class Topics {
     whenSettled(reloading, () => clock.schedule(POSTPONE_MS, catchUp));
   }
 
+  /** Stops serving a topic that the controller has found to be gone, while its files hang and it cannot be reread here. */
+  async withdraw({ topicId }: TopicIdentity): Promise<void> {
+    const topic = this.#byId.get(topicId);
+    if (topic === undefined) return;
+    this.#unregister(topic);
+    this.#withdrawn.set(topic.name, topic);
+    await this.#retire("topicClosing", topic);
+  }
+
   #fingerprintOf(name: string): string {
     const topic = this.#byName.get(name);
     return topic === undefined ? "" : `${topic.topicId} ${stateOf(topic)}`;
@@ -269,7 +280,7 @@ export class Topics {
 
   /** Updates the registry to match the topic that is stored under `name`, if any. */
   async #adopt(name: string, stored: StoredTopic | null): Promise<void> {
-    const present = this.#byName.get(name);
+    const present = this.#byName.get(name) ?? this.#withdrawn.get(name);
     if (present !== undefined && present.topicId !== stored?.topicId) {
       const end = await this.#options.store.wasDeleted(present) ? "topicDeleted" : "topicVanished";
       // Without the volume, every topic seems gone, although other brokers still serve them.
@@ -278,6 +289,7 @@ export class Topics {
       await Promise.all([this.#retire("topicClosing", present), this.#retire(end, present)]);
     }
     if (stored !== null) this.#register(stored);
+    this.#withdrawn.delete(name);
     this.#inDoubt.delete(name);
   }
 

@@ -351,7 +351,7 @@ export class FolderTopicStore {
     try {
       const folder = await this.#folderOf(topic);
       await disk.makeFolder(deleted);
-      // A deletion must also work on a full volume. Without a tombstone, offsets remain until they expire.
+      // A deletion must also work on a full volume.
       await this.recordDeletion(topic).catch(ignoreDiskError);
       if ("partitionCount" in topic && this.deleted.retentionMs > 0) {
         await settleAll([this.deleted.record(folder, topic), fence.syncClaim()]).catch((error) => {
@@ -375,8 +375,9 @@ export class FolderTopicStore {
   }
 
   /** Returns whether a topic that is gone was recently deleted. Otherwise its folder may come back. */
-  wasDeleted(topic: TopicIdentity): Promise<boolean> {
-    return this.#tombstoneOf(topic).exists();
+  async wasDeleted(topic: TopicIdentity): Promise<boolean> {
+    // A deletion on a full volume leaves no tombstone, and a topic may be kept for longer than its tombstone.
+    return await this.#tombstoneOf(topic).exists() || await exists(this.#options.disk, this.deleted.folderOf(topic));
   }
 
   /** @throws {DiskError} `"not-found"` if the whole cluster is gone from the data folder, as after an unmount */

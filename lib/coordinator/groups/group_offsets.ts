@@ -228,6 +228,14 @@ export class GroupOffsets {
     });
   }
 
+  /** Stores a topic's id with those of its offsets that have none. Resolves when that is durable or has failed. */
+  async addTopicId(topic: string, topicId: string): Promise<void> {
+    await this.#sweep(this.#registry.idsWithTopic(topic), (groupId) => {
+      const change = this.#registry.get(groupId)?.offsets.addTopicId(topic, topicId);
+      return change ? this.#registry.append(change) : null;
+    });
+  }
+
   /** Starts the periodic expiry check. */
   start(): void {
     const intervalMs = () => this.#settings().expiryIntervalMs;

@@ -127,6 +127,8 @@ export class GroupRegistry {
   sequence = 0;
   /** The names of the topics in which offsets were loaded, by topic id. */
   readonly loadedTopics = new Map<string, string>();
+  /** The names of the topics in which offsets without a topic id were loaded. */
+  readonly loadedWithoutId = new Set<string>();
   readonly memory: StateMemory;
   /** The blank groups that stand in for those whose deletion is being written. */
   readonly #deleting = new WeakSet<AnyGroup>();
@@ -515,7 +517,8 @@ export class GroupRegistry {
 
   #restoreOffset({ topic, partition, offset }: Extract<StoredEntry, { offset: unknown }>): PartitionOffset {
     this.sequence = Math.max(this.sequence, offset.sequence);
-    if (offset.topicId !== undefined) this.loadedTopics.set(offset.topicId, topic);
+    if (offset.topicId === undefined) this.loadedWithoutId.add(topic);
+    else this.loadedTopics.set(offset.topicId, topic);
     return partitionOffsetOf(offset, topic, partition, toMonotonic(this.#options.clock, offset.committedAtMs));
   }
 

@@ -14,7 +14,7 @@ export interface CommittedOffset {
   readonly expiresAtMs: number;
   /** Orders the commits of a shard. */
   readonly sequence: number;
-  /** Missing if version 0.1.0 imported the offset from Kafka. */
+  /** Missing if version 0.1.0 imported the offset from Kafka, until a coordinator has loaded it. */
   readonly topicId?: string | undefined;
 }
 
@@ -27,6 +27,14 @@ export interface PartitionOffset extends CommittedOffset, TopicPartition {
 /** Whether `a` was committed before `b`. */
 export function isOlder(a: CommittedOffset, b: CommittedOffset): boolean {
   return a.sequence < b.sequence;
+}
+
+/**
+ * Whether an offset was committed for `topic`, which has its topic's name now. A coordinator may also hold offsets of a
+ * topic that is gone, or that is about to be restored. Those must not be shown.
+ */
+export function belongsTo({ topicId }: CommittedOffset, topic: { readonly topicId: string } | undefined): boolean {
+  return topic !== undefined && (topicId ?? topic.topicId) === topic.topicId;
 }
 
 /** Copies field by field, because a spread takes longer than decoding the offset. */

@@ -3,6 +3,9 @@
  * offset or does not exist gets offset −1 and no error. With `requireStable` (KIP-447), a partition with a pending
  * transactional offset gets UNSTABLE_OFFSET_COMMIT. A consumer-protocol member must send its current epoch (KIP-848).
  *
+ * Only the offsets of the topics that exist are returned. If a request names an unknown topic for which the group has
+ * offsets, it gets COORDINATOR_LOAD_IN_PROGRESS: they may be those of a topic that is about to appear, or of a deleted one.
+ *
  * Commits in flight are awaited. A client may send this request right after a commit, and must not get an older offset.
  */
 
@@ -11,7 +14,7 @@ import { currentClient } from "../../../base/client.ts";
 import { finishesWithin, yieldToEventLoop } from "../../../base/clock.ts";
 import { ErrorCode } from "../../../base/errors.ts";
 import type { CommittedOffsets } from "../../../coordinator/groups/durable_offsets.ts";
-import { type CommittedOffset, OffsetTable, type PartitionOffset } from "../../../coordinator/groups/offsets.ts";
+import { belongsTo, type CommittedOffset, OffsetTable, type PartitionOffset } from "../../../coordinator/groups/offsets.ts";
 import { offsetFetchRequest, offsetFetchResponse } from "../../../protocol/messages/offset_fetch.ts";
 import { type InputOf, type ValueOf, ZERO_UUID } from "../../../protocol/schema.ts";
 import type { Access } from "../../../security/authorization/authorizer.ts";
@@ -140,8 +143,16 @@ function fetchOffsets(
   wanted: Wanted,
   { memberId, memberEpoch }: { readonly memberId: string | null; readonly memberEpoch: number } = NO_MEMBER,
 ) {
+  const hasIds = apiVersion >= TOPIC_IDS_SINCE;
+  const sourceOf = () => {
+    if (!sources.has(groupId)) sources.set(groupId, { offsets: groups.of(groupId).offsetsOf(groupId) });
+    return sources.get(groupId)!;
+  };
+  const isUndecided = ({ name }: { name: string }) =>
+    !hasIds && topics.readable.get(name) === undefined && sourceOf().offsets?.hasTopic(name) && access.sees("topic", name);
   const errorCode = access.check("Describe", "group", groupId) || groups.of(groupId).availability ||
-    groups.of(groupId).fetchProblem(groupId, memberId, memberEpoch);
+    groups.of(groupId).fetchProblem(groupId, memberId, memberEpoch) ||
+    (wanted?.some(isUndecided) ? ErrorCode.COORDINATOR_LOAD_IN_PROGRESS : ErrorCode.NONE);
   if (errorCode !== ErrorCode.NONE) {
     const refused = apiVersion >= GROUP_ERROR_SINCE
       ? []
@@ -152,14 +163,9 @@ function fetchOffsets(
       }));
     return { topics: refused, errorCode };
   }
-  const source = sources.get(groupId) ?? { offsets: groups.of(groupId).offsetsOf(groupId) };
-  sources.set(groupId, source);
+  const source = sourceOf();
   const { offsets } = source;
-  // Hides offsets of a deleted topic with this name, which the coordinator may still hold: they would skip records.
-  const isCurrent = ({ topic, topicId }: PartitionOffset) => {
-    const currentId = topics.isInDoubt(topic) ? undefined : topics.readable.get(topic)?.topicId;
-    return currentId === undefined || (topicId ?? currentId) === currentId;
-  };
+  const isCurrent = (offset: PartitionOffset) => belongsTo(offset, topics.readable.get(offset.topic));
   const resultIn = (topic: string, index: number, committed?: CommittedOffset) =>
     requireStable && groups.of(groupId).isUnstable(groupId, topic, index)
       ? resultOf(index, undefined, ErrorCode.UNSTABLE_OFFSET_COMMIT)
@@ -171,7 +177,6 @@ function fetchOffsets(
     (source.annotated ??= new OffsetTable()).set(committed);
     return answers.of(committed, () => resultIn(topic, index, committed));
   };
-  const hasIds = apiVersion >= TOPIC_IDS_SINCE;
   if (wanted === null) {
     return answers.of(groupId, () => {
       const all = (offsets?.topics() ?? []).map((name) => ({
@@ -179,7 +184,7 @@ function fetchOffsets(
         topicId: topics.readable.get(name)?.topicId ?? ZERO_UUID,
         partitions: offsets!.ofTopic(name).filter(isCurrent).map((one) => resultIn(name, one.partition, one)),
       })).filter(({ name, partitions }) => partitions.length > 0 && access.sees("topic", name));
-      return { topics: hasIds ? all.filter(({ topicId }) => topicId !== ZERO_UUID) : all, errorCode };
+      return { topics: all, errorCode };
     });
   }
   const found = wanted.map(({ name, topicId, partitionIndexes }) => {
