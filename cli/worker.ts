@@ -2,7 +2,13 @@
 import { serveCalls } from "../lib/base/async/thread.ts";
 import { systemClock } from "../lib/base/clock.ts";
 import { metricTexts } from "../lib/base/observability/exposition.ts";
-import { createLogger, errorText, type Logger, type RootLogger, silentLogger } from "../lib/base/observability/logger.ts";
+import {
+  createLogger,
+  errorText,
+  type Logger,
+  type RootLogger,
+  silentLogger,
+} from "../lib/base/observability/logger.ts";
 import { otlpSettingsOf } from "../lib/base/observability/otlp/otlp_settings.ts";
 import { type RunningBroker, startBroker } from "../lib/broker/start_broker.ts";
 import { SharedUsage } from "../lib/broker/workers/shared_usage.ts";

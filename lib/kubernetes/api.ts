@@ -178,8 +178,3 @@ export const leases: ResourceKind = {
   kind: "Lease",
   namespaced: true,
 };
-
-/** Identifies the cause of a failure, so that a repeated failure is logged only once. */
-export function causeOf(error: unknown): string {
-  return error instanceof KubeError ? `${error.status} ${error.reason}` : String(error);
-}

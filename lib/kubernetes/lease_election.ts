@@ -19,7 +19,7 @@ import * as z from "zod";
 import { Backoff } from "../base/async/retry.ts";
 import { type Clock, type Random, sleep } from "../base/clock.ts";
 import { errorText } from "../base/observability/logger.ts";
-import { apiVersionOf, causeOf, type KubeApi, KubeError, type KubeObject, leases } from "./api.ts";
+import { apiVersionOf, type KubeApi, KubeError, type KubeObject, leases } from "./api.ts";
 import { malformed, parseResponsePart } from "./responses.ts";
 
 export interface LeaseElectionOptions {
@@ -69,7 +69,6 @@ export class LeaseElection {
   #transitions = 0;
   #floor = 0;
   #holder = "";
-  #lastCause = "";
   #problem: string | null = "the lease has not been read yet";
   #running: Promise<void> | null = null;
   readonly #stopping = new AbortController();
@@ -157,7 +156,6 @@ export class LeaseElection {
         if (await this.#poll()) this.#renewedAt = startedAt;
         else this.#renewedAt = null;
         this.#problem = null;
-        this.#lastCause = "";
         backoff.reset();
       } catch (error) {
         pauseMs = backoff.nextMs();
@@ -242,8 +240,7 @@ export class LeaseElection {
     const { name, api, onProblem } = this.options;
     const problem = `the lease ${name} in namespace ${api.namespace} cannot be accessed`;
     this.#problem = `${problem}: ${errorText(error)}`;
-    if (causeOf(error) !== this.#lastCause) onProblem(problem, error);
-    this.#lastCause = causeOf(error);
+    onProblem(problem, error);
   }
 }
 

@@ -10,7 +10,7 @@
 import { Backoff } from "../base/async/retry.ts";
 import { type Clock, type Random, sleep } from "../base/clock.ts";
 import { errorText } from "../base/observability/logger.ts";
-import { causeOf, type KubeApi, KubeError, type KubeObject, type ListOptions, type ResourceKind } from "./api.ts";
+import { type KubeApi, KubeError, type KubeObject, type ListOptions, type ResourceKind } from "./api.ts";
 
 export interface ResourceWatchOptions extends ListOptions {
   readonly api: KubeApi;
@@ -37,7 +37,6 @@ export class ResourceWatch {
   /** The resource version to resume from; null if a list is needed first. */
   #version: string | null = null;
   readonly #backoff: Backoff;
-  #lastCause = "";
   #problem: string | null = null;
   #isSynced = false;
   readonly #stopping = new AbortController();
@@ -120,7 +119,7 @@ export class ResourceWatch {
     await api.watch(kind, { labelSelector, fieldSelector, resourceVersion: version, signal, onOpen }, (event) => {
       if (event.type === "BOOKMARK") {
         this.#version = event.resourceVersion;
-        return this.#succeeded();
+        return this.#backoff.reset();
       }
       const { name, resourceVersion } = event.object.metadata;
       this.#version = resourceVersion!;
@@ -129,11 +128,11 @@ export class ResourceWatch {
         this.options.onDeleted?.(event.object);
       } else this.#items.set(name, event.object);
       onChange(name);
-      this.#succeeded();
+      this.#backoff.reset();
     });
     // Back off if the watch ended immediately.
     if (clock.monotonicMs() - startedMs < MIN_PAUSE_MS && !signal.aborted) await this.#pause(startedMs);
-    else this.#succeeded();
+    else this.#backoff.reset();
   }
 
   #failed(error: unknown): void {
@@ -145,13 +144,7 @@ export class ResourceWatch {
     if (this.#backoff.failures >= RESUMES) this.#version = null;
     this.#problem = `${problem}: ${errorText(error)}`;
     this.#tried.resolve();
-    if (causeOf(error) !== this.#lastCause) this.options.onProblem(problem, error);
-    this.#lastCause = causeOf(error);
-  }
-
-  #succeeded(): void {
-    this.#backoff.reset();
-    this.#lastCause = "";
+    this.options.onProblem(problem, error);
   }
 
   /** The time of the attempt counts towards the pause, so a watch that has lasted long resumes at once. */

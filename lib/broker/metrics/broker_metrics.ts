@@ -88,7 +88,7 @@ export function createBrokerMetrics(
   const led = new PartitionMetrics({ nodeId, clock, config, cluster, topics, partitions, probe });
   const sizes = new PartitionSizes(clock, partitions, probe);
   const states = new BrokerStates(cluster, assignment, logger);
-  const lag = new GroupLag({ nodeId, clock, config, cluster, probe, groups, shares, connections });
+  const lag = new GroupLag({ nodeId, clock, config, cluster, topics, probe, groups, shares, connections });
 
   metricExport.add(function* (): Iterable<Metric> {
     const maxTopics = config.get("metrics.max.topics");

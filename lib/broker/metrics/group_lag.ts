@@ -7,7 +7,9 @@ import { YieldingItems } from "../../base/async/yielding.ts";
 import { type Clock, yieldToEventLoop } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import { Labels, type Metric, metricBuilders } from "../../base/observability/metric.ts";
+import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
+import { belongsTo } from "../../coordinator/groups/offsets.ts";
 import type { BrokerConnections } from "../../network/client/broker_connections.ts";
 import { describeLagRequest, describeLagResponse, MAX_LAG_POSITIONS } from "../../protocol/messages/describe_lag.ts";
 import type { Cluster } from "../partitions/cluster_view.ts";
@@ -39,6 +41,7 @@ export interface GroupLagOptions {
   readonly clock: Clock;
   readonly config: BrokerConfig;
   readonly cluster: Cluster;
+  readonly topics: Topics;
   readonly groups: GroupCoordinators;
   readonly shares: SharePartitions;
   readonly probe: LogProbe;
@@ -156,7 +159,7 @@ export class GroupLag {
 
   /** Returns the groups that fit into the limit as a whole, with unknown lag. Groups with members come first. */
   async #committed(): Promise<MeasuredGroup[]> {
-    const { config, groups } = this.options;
+    const { config, groups, topics } = this.options;
     const items = new YieldingItems();
     const taken: MeasuredGroup[] = [];
     const all = groups.list();
@@ -167,7 +170,9 @@ export class GroupLag {
       if ((this.#offsetCount(groupId) ?? Infinity) > room) continue;
       const positions: readonly Position[] = type === "share"
         ? await this.#startOffsets(groupId)
-        : groups.of(groupId).offsetsOf(groupId)?.all() ?? [];
+        : groups.of(groupId).offsetsOf(groupId)?.all().filter((one) =>
+          belongsTo(one, topics.readable.get(one.topic))
+        ) ?? [];
       const offsets = positions.filter(({ offset }) => offset >= 0);
       if (offsets.length > room || groupId.length > MAX_GROUP_ID_LENGTH) continue;
       room -= Math.max(1, offsets.length);

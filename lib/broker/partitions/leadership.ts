@@ -211,7 +211,9 @@ export class Leadership implements TopicListener, MembershipListener {
     await topics.reloadEach(changed.difference(current));
     for (const name of changed) {
       const former = view.topicOf(name);
-      if (former !== undefined && topics.isInDoubt(name) && !hasTopic(assignment, former)) await topics.withdraw(former);
+      if (former !== undefined && topics.isInDoubt(name) && !hasTopic(assignment, former)) {
+        await topics.withdraw(former);
+      }
     }
     return changed;
   }

@@ -106,7 +106,7 @@ export class LogMaintenance {
       this.#retaining.add(partition);
       const retaining = this.#guarded("retention", partition, () => this.#retain(partition))
         .finally(() => this.#retaining.delete(partition));
-      // Bound the wait: retention may wait for a read on the cleaner thread, where `GuardedDisk` sees no hang.
+      // Bound the wait: retention may wait for the cleaner thread, which a busy machine rarely runs.
       await finishesWithin(clock, config.get("broker.session.timeout.ms"), retaining);
     }
   }

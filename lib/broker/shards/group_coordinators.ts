@@ -62,7 +62,9 @@ export class GroupCoordinators extends OwnedShards<GroupCoordinator, GroupListin
 
   override lead(shard: number, epoch: number): void {
     super.lead(shard, epoch);
-    void dropMissedDeletions(this.#options, shard, this.owned.get(shard)!);
+    const coordinator = this.owned.get(shard)!;
+    void addTopicIds(this.#options.topics, coordinator);
+    void dropMissedDeletions(this.#options, shard, coordinator);
   }
 
   /** Returns a shard as a partition of `__consumer_offsets`; undefined unless it is served here. */
@@ -71,6 +73,19 @@ export class GroupCoordinators extends OwnedShards<GroupCoordinator, GroupListin
     if (journal === null) return undefined;
     if (!this.#partitions.has(journal)) this.#partitions.set(journal, new OffsetsPartition(shard, journal));
     return this.#partitions.get(journal);
+  }
+}
+
+/**
+ * Ties the offsets that version 0.1.0 imported to their topics. Without a topic id, they would apply to any later topic
+ * of the same name. Those whose topic is gone are dropped.
+ */
+async function addTopicIds(topics: Topics, coordinator: GroupCoordinator): Promise<void> {
+  await coordinator.loaded;
+  for (const name of coordinator.loadedWithoutId) {
+    if (topics.isInDoubt(name)) continue;
+    const topic = topics.readable.get(name);
+    await (topic === undefined ? coordinator.topicDeleted(name) : coordinator.addTopicId(name, topic.topicId));
   }
 }
 

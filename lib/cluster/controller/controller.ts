@@ -102,7 +102,9 @@ export class Controller {
     const { sinceMs, error = "the volume or the machine is unresponsive" } = this.#behind;
     const behindMs = clock.monotonicMs() - sinceMs;
     if (behindMs < lease.durationMs) return null;
-    return `cannot update the assignment for ${Math.round(behindMs / 1000)} s: ${errorText(error, { forPeople: true })}`;
+    return `cannot update the assignment for ${Math.round(behindMs / 1000)} s: ${
+      errorText(error, { forPeople: true })
+    }`;
   }
 
   /** Guards the files in `DATA/__cluster` that only the controller writes. @throws {FencedError} between terms */

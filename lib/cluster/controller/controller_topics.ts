@@ -1,15 +1,16 @@
 /**
  * Handles topic changes made by a standalone controller process. Notifies the controller, and delays the removal of a
- * deleted topic's files until no broker has them open.
+ * deleted topic's files, and the reuse of its name, until no broker serves it.
  */
 import { type Clock, until } from "../../base/clock.ts";
-import { DEFAULT_CHANGE_TIMEOUT_MS } from "../../volume/state/change_lock.ts";
+import { ChangeTimeoutError, DEFAULT_CHANGE_TIMEOUT_MS } from "../../volume/state/change_lock.ts";
 import type { LeaseWatch } from "../lease/lease_watch.ts";
 import { type Assignment, hasTopic } from "../membership/assignment.ts";
 import type { BrokerRecord } from "../membership/broker_record.ts";
 import type { Topic, TopicListener, Topics } from "../topics/topic_registry.ts";
 import type { TopicIdentity } from "../topics/topic_store.ts";
 import type { Controller } from "./controller.ts";
+import { pendingRemovals } from "./removed_topics.ts";
 
 /** Interval between checks of the brokers' progress. */
 const POLL_MS = 20;
@@ -55,14 +56,27 @@ export class ControllerTopics implements TopicListener {
    * is bounded: a recreated topic gets no leaders while a slow broker serves the former one.
    */
   async partitionsAdded(topic: Topic): Promise<void> {
-    const { clock, brokers } = this.options;
     this.#controller.topicChanged(topic.name);
     const known = () =>
       hasTopic(this.#assignment, topic) &&
       this.#assignment!.partitions.filter((entry) => entry.topic === topic.name).length >= topic.partitionCount;
-    const canAssign = () => this.#isActive && brokers.observations().some(({ alive }) => alive);
-    const isDeleted = () => this.#topics.getById(topic.topicId) === undefined;
-    await until(clock, () => known() || isDeleted() || !canAssign(), { intervalMs: POLL_MS, timeoutMs: DEFAULT_CHANGE_TIMEOUT_MS });
+    await this.#until(() => known() || this.#isDeleted(topic), DEFAULT_CHANGE_TIMEOUT_MS);
+  }
+
+  /**
+   * Resolves when no live broker serves a deleted topic of this name, or this process is no longer the controller.
+   * @throws {ChangeTimeoutError} after `timeoutMs`
+   */
+  async nameFreed(name: string, timeoutMs: number): Promise<void> {
+    const hasName = (topic: { name: string }) => topic.name.toLowerCase() === name.toLowerCase();
+    const isFree = () => {
+      const live = this.options.brokers.observations().flatMap(({ record, alive }) => alive ? record : []);
+      return this.#assignment !== null && !pendingRemovals(this.#assignment, live).some(hasName) &&
+        !this.#assignment.topics?.some((topic) => hasName(topic) && this.#isDeleted(topic));
+    };
+    if (!await this.#until(isFree, timeoutMs)) {
+      throw new ChangeTimeoutError(name, "tell all brokers of the deletion of");
+    }
   }
 
   topicAltered(name: string): void {
@@ -79,6 +93,17 @@ export class ControllerTopics implements TopicListener {
     const isBehind = () =>
       brokers.observations().some(({ record, alive }) => alive && record.assignmentVersion < version);
     await until(clock, () => !isBehind() || !this.#isActive, { intervalMs: POLL_MS });
+  }
+
+  /** Waits for `condition`, as long as this controller can assign partitions. Resolves to false after `timeoutMs`. */
+  #until(condition: () => boolean, timeoutMs: number): Promise<boolean> {
+    const { clock, brokers } = this.options;
+    const canAssign = () => this.#isActive && brokers.observations().some(({ alive }) => alive);
+    return until(clock, () => condition() || !canAssign(), { intervalMs: POLL_MS, timeoutMs });
+  }
+
+  #isDeleted({ topicId }: TopicIdentity): boolean {
+    return this.#topics.getById(topicId) === undefined;
   }
 
   get #isActive(): boolean {

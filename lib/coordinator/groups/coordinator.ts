@@ -377,6 +377,16 @@ export class GroupCoordinator {
     return this.#registry.loadedTopics;
   }
 
+  /** See {@link GroupRegistry.loadedWithoutId}. */
+  get loadedWithoutId(): ReadonlySet<string> {
+    return this.#registry.loadedWithoutId;
+  }
+
+  /** See {@link GroupOffsets.addTopicId}. */
+  addTopicId(topic: string, topicId: string): Promise<void> {
+    return this.#offsets.addTopicId(topic, topicId);
+  }
+
   /**
    * Returns the error for an offset fetch by this member in this epoch, or NONE. Always NONE for non-members, classic
    * groups and unknown groups. Call only while {@link availability} is NONE.

@@ -116,6 +116,13 @@ export class OffsetLedger {
     };
   }
 
+  /** Writes a topic's offsets that have no topic id again, with that id. Null if there are none, or they may be changing. */
+  addTopicId(topic: string, topicId: string): OffsetChange | null {
+    const offsets = this.visible.ofTopic(topic)
+      .filter((one) => one.topicId === undefined && this.#writing.get(topic, one.partition) === undefined);
+    return offsets.length === 0 || this.isRemoving ? null : this.commit(offsets.map((one) => ({ ...one, topicId })));
+  }
+
   /** Holds offsets until the producer's transaction ends. Any later marker finds them, even before they are durable. */
   hold(producerId: number, offsets: readonly PartitionOffset[]): OffsetChange {
     const pending = this.#pending.get(producerId) ?? new OffsetTable();

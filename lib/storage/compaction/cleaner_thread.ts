@@ -91,20 +91,20 @@ export class CleanerThread implements CleaningExecutor {
     const lent = this.#disk = new LentDisk(disk);
     this.#updateThrottle();
     this.#thread.send({ kind: "begin", plan, throttle: throttle.memory, port: lent.port });
-    const ifCurrent = async <T>(call: () => Promise<T>) => {
+    const call = async <T>(method: keyof CleaningTask, parameters: unknown[], check = () => {}) => {
       try {
         // Refuse calls of an interrupted pass: with the next pass's key table, it would drop the latest values.
         if (lent !== this.#disk) throw new CleaningInterrupted("the compaction pass was interrupted");
-        return await call();
+        return await this.#call(method, parameters, check) as T;
       } finally {
         if (lent !== this.#disk || !this.#thread.isRunning) await lent.close();
       }
     };
     return {
-      collectKeys: (...parameters) => ifCurrent(() => this.#watched("collectKeys", parameters, throwIfAborted)),
-      write: (...parameters) => ifCurrent(() => this.#watched("write", parameters, throwIfAborted)),
-      finish: (...parameters) => ifCurrent(() => this.#call("finish", parameters)),
-      findings: () => ifCurrent(() => this.#call("findings", [])),
+      collectKeys: (...parameters) => call("collectKeys", parameters, throwIfAborted),
+      write: (...parameters) => call("write", parameters, throwIfAborted),
+      finish: (...parameters) => call("finish", parameters),
+      findings: () => call("findings", []),
     };
   }
 
@@ -134,22 +134,11 @@ export class CleanerThread implements CleaningExecutor {
     this.#throttle.isServing = nowMs - this.#requestedMs < SERVING_MS;
   }
 
-  #call<M extends keyof CleaningTask>(
-    method: M,
-    parameters: Parameters<CleaningTask[M]>,
-  ): ReturnType<CleaningTask[M]> {
-    if (!this.#thread.isRunning) return Promise.reject(new Error("the cleaner thread is not running")) as never;
-    this.#usedMs = this.#options.clock.monotonicMs();
-    return this.#thread.call((id) => ({ kind: "call", id, method, parameters })) as ReturnType<CleaningTask[M]>;
-  }
-
   /** Calls the thread and polls `throwIfAborted`. If that throws, cancels the call and rethrows the error. */
-  async #watched<M extends "collectKeys" | "write">(
-    method: M,
-    parameters: Parameters<CleaningTask[M]>,
-    throwIfAborted: () => void,
-  ): Promise<Awaited<ReturnType<CleaningTask[M]>>> {
+  async #call(method: keyof CleaningTask, parameters: unknown[], throwIfAborted: () => void): Promise<unknown> {
+    if (!this.#thread.isRunning) throw new Error("the cleaner thread is not running");
     const { clock } = this.#options;
+    this.#usedMs = clock.monotonicMs();
     const throttle = this.#throttle;
     let reason: unknown = null;
     const timer = repeat(clock, POLL_MS, () => {
@@ -163,7 +152,7 @@ export class CleanerThread implements CleaningExecutor {
       }
     });
     try {
-      return await this.#call(method, parameters) as Awaited<ReturnType<CleaningTask[M]>>;
+      return await this.#thread.call((id) => ({ kind: "call", id, method, parameters }));
     } catch (error) {
       throw reason ?? error;
     } finally {

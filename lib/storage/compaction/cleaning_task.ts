@@ -13,7 +13,7 @@ import { BufferPool } from "../segment/buffer_pool.ts";
 import { BatchCleaner, type LastOfProducer } from "./batch_cleaner.ts";
 import { type CleanedGroup, type SealedSegment, writeCleaned } from "./cleaned_segment.ts";
 import { KeyCollector } from "./cleaner_keys.ts";
-import { CleaningInterrupted, type Pace } from "./cleaner_pace.ts";
+import type { Pace } from "./cleaner_pace.ts";
 import { readBatches } from "./cleaner_reader.ts";
 import { CleanedTransactions } from "./cleaner_transactions.ts";
 import { LastRecords } from "./last_records.ts";
@@ -133,9 +133,7 @@ export class InlineCleaningTask implements CleaningTask {
   }
 
   async finish(path: TemporaryPath): Promise<void> {
-    const file = this.#unfinished.get(path);
-    // The thread that wrote the file has ended, so a sync can no longer prove that its writes succeeded.
-    if (file === undefined) throw new CleaningInterrupted("the cleaned file is no longer open");
+    const file = this.#unfinished.get(path)!;
     this.#unfinished.delete(path);
     try {
       await file.sync();

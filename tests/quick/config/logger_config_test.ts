@@ -3,13 +3,14 @@ import { ErrorCode } from "../../../lib/base/errors.ts";
 import { createLogger } from "../../../lib/base/observability/logger.ts";
 import { describeValues } from "../../../lib/config/description.ts";
 import { alterLogger, describeLogger } from "../../../lib/config/logger_config.ts";
+import { SimulatedClock } from "../../support/simulation/simulated_clock.ts";
 
 function setUp() {
   const lines: string[] = [];
   const logger = createLogger({
     level: "warn",
     format: "json",
-    clock: { wallMs: () => 0 },
+    clock: new SimulatedClock(),
     write: (line) => lines.push(line),
   });
   return { lines, logger };

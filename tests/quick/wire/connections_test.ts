@@ -12,6 +12,7 @@ import { produceRequest, produceResponse } from "../../../lib/protocol/messages/
 import { batchOf, fetchedValues, WireBroker, withWireBroker } from "../../support/brokers/wire_broker.ts";
 import { joined, type RawClient, requestFrame } from "../../support/clients/raw_client.ts";
 import { until } from "../../support/processes/broker_process.ts";
+import { SimulatedClock } from "../../support/simulation/simulated_clock.ts";
 
 const noSoftware = { clientSoftwareName: "", clientSoftwareVersion: "" };
 const noTopics = { topics: [], allowAutoTopicCreation: false, includeTopicAuthorizedOperations: false };
@@ -35,7 +36,7 @@ async function assertServed(client: RawClient): Promise<void> {
 /** A broker that notes its warnings. */
 async function noting(): Promise<{ wire: WireBroker; warnings: () => string[] }> {
   const lines: string[] = [];
-  const clock = { wallMs: () => 0 };
+  const clock = new SimulatedClock();
   const logger = createLogger({ level: "warn", format: "json", clock, write: (line) => void lines.push(line) });
   const warnings = () => lines.map((line) => JSON.parse(line).message);
   return { wire: await WireBroker.start({}, { logger }), warnings };

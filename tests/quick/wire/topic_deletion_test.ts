@@ -7,6 +7,7 @@ import { buildBatch } from "../../../lib/protocol/records/record.ts";
 import { batchOf, withWireBroker } from "../../support/brokers/wire_broker.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { HookedDisk } from "../storage/support.ts";
+import { SimulatedClock } from "../../support/simulation/simulated_clock.ts";
 
 /** Not leader: the topic of that name is there again, and its leader has not heard of it yet. */
 const expected: readonly ErrorCode[] = [
@@ -20,7 +21,7 @@ Deno.test("Deleting a topic under load gives its producers only retriable errors
   const logger = createLogger({
     level: "warn",
     format: "json",
-    clock: { wallMs: () => 0 },
+    clock: new SimulatedClock(),
     write: (line) => lines.push(line),
   });
   await withWireBroker(

@@ -1,13 +1,18 @@
-/** The trouble of a dedicated controller shows in the verdict on the cluster. */
+/** The trouble of a controller shows in the verdict on the cluster. */
 
+import assert from "node:assert/strict";
 import { silentLogger } from "../../../lib/base/observability/logger.ts";
 import { startController } from "../../../lib/cluster/controller/start_controller.ts";
 import { BrokerConfig } from "../../../lib/config/broker_config.ts";
+import { withCluster } from "../../support/brokers/cluster_case.ts";
 import { WireBroker } from "../../support/brokers/wire_broker.ts";
 import { tryAdmin } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
-import { ask } from "../../support/processes/health_checks.ts";
+import { startController as startControllerProcess } from "../../support/processes/controller_process.ts";
+import { ask, healthPortOf } from "../../support/processes/health_checks.ts";
 import { freePort } from "../../support/processes/ports.ts";
+import { canInjectFaults, InjectedFaults } from "../../support/volumes/injected_faults.ts";
+import { settings, troubleTest } from "./trouble/support.ts";
 
 async function controllerOf({ folder }: WireBroker, problems: string[] = []) {
   const controller = await startController(BrokerConfig.of({ "log.dir": folder }), silentLogger, {
@@ -17,7 +22,7 @@ async function controllerOf({ folder }: WireBroker, problems: string[] = []) {
   return { port: controller.healthPort!, [Symbol.asyncDispose]: () => controller.stop() };
 }
 
-function untilHealth(wire: WireBroker, holds: (text: string) => boolean): Promise<void> {
+function untilHealth(wire: Parameters<typeof tryAdmin>[1], holds: (text: string) => boolean): Promise<void> {
   return until(async () => holds((await tryAdmin("health", wire)).out), `${holds}`, 60_000);
 }
 
@@ -48,3 +53,54 @@ Deno.test("The cluster is degraded while its controller cannot connect to a brok
   }
   await untilHealth(wire, (text) => !text.includes("no heartbeat"));
 });
+
+for (
+  const [kind, fault] of [["An embedded", "read-only"], ["A dedicated", "read-only"], [
+    "A dedicated",
+    "hang writes",
+  ]] as const
+) {
+  troubleTest(
+    `${kind} controller that cannot write the assignment fails the health checks (${fault})`,
+    canInjectFaults,
+    async () => {
+      using faults = new InjectedFaults();
+      await withCluster({ brokerCount: 1, settings, optionsOf: () => faults }, async (cluster) => {
+        const [broker] = cluster.brokers;
+        const port = kind === "A dedicated" ? freePort() : healthPortOf(broker);
+        const controller = kind === "A dedicated"
+          ? await startControllerProcess(
+            cluster.dataFolder,
+            ["--health-listen", `127.0.0.1:${port}`],
+            faults.environment,
+          )
+          : null;
+        try {
+          await until(() => controller?.isActive() ?? true, "the controller to be active", 60_000);
+          await cluster.createTopic("before", 1);
+          faults.start(fault, "/assignment");
+          // The request may time out. The topic is created anyway.
+          const creating = cluster.createTopic("meanwhile", 1).catch(() => {});
+          await untilHealth(
+            broker,
+            (text) => /(degraded|unavailable)[^]*cannot update the assignment for \d+ s/.test(text),
+          );
+          const answer = await ask(port, "/healthz");
+          assert.equal(answer?.status, 503);
+          assert.match(answer.text, /cannot update the assignment/);
+          const firsts = (controller ?? broker).logs().split("\n")
+            .filter((line) => line.includes("cannot update the assignment; retrying") && !line.includes("repeated"));
+          assert.ok(firsts.length <= 2, `each of the two files is reported once:\n${firsts.join("\n")}`);
+
+          faults.end();
+          await creating;
+          await cluster.leaderOf("meanwhile", 0);
+          await untilHealth(broker, (text) => !/cannot update the assignment for/.test(text));
+        } finally {
+          faults.end();
+          await controller?.end();
+        }
+      });
+    },
+  );
+}

@@ -3,8 +3,9 @@
  * offset or does not exist gets offset −1 and no error. With `requireStable` (KIP-447), a partition with a pending
  * transactional offset gets UNSTABLE_OFFSET_COMMIT. A consumer-protocol member must send its current epoch (KIP-848).
  *
- * Only the offsets of the topics that exist are returned. If a request names an unknown topic for which the group has
- * offsets, it gets COORDINATOR_LOAD_IN_PROGRESS: they may be those of a topic that is about to appear, or of a deleted one.
+ * Only offsets that were committed for the topic that has the name now are returned. If the group has offsets in a
+ * requested topic that this broker does not know, the topic is read from the volume first: it may have just been restored
+ * or recreated. If that fails, the group gets COORDINATOR_LOAD_IN_PROGRESS.
  *
  * Commits in flight are awaited. A client may send this request right after a commit, and must not get an older offset.
  */
@@ -14,10 +15,16 @@ import { currentClient } from "../../../base/client.ts";
 import { finishesWithin, yieldToEventLoop } from "../../../base/clock.ts";
 import { ErrorCode } from "../../../base/errors.ts";
 import type { CommittedOffsets } from "../../../coordinator/groups/durable_offsets.ts";
-import { belongsTo, type CommittedOffset, OffsetTable, type PartitionOffset } from "../../../coordinator/groups/offsets.ts";
+import {
+  belongsTo,
+  type CommittedOffset,
+  OffsetTable,
+  type PartitionOffset,
+} from "../../../coordinator/groups/offsets.ts";
 import { offsetFetchRequest, offsetFetchResponse } from "../../../protocol/messages/offset_fetch.ts";
 import { type InputOf, type ValueOf, ZERO_UUID } from "../../../protocol/schema.ts";
 import type { Access } from "../../../security/authorization/authorizer.ts";
+import { DiskError } from "../../../volume/disk/disk.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import { RepeatedKeyResponses } from "../shared/repeated_keys.ts";
 import type { Broker } from "../shared/served_broker.ts";
@@ -36,6 +43,10 @@ interface Terms {
   readonly requireStable: boolean;
   readonly answers: RepeatedKeyResponses;
   readonly sources: Map<string, Source>;
+  /** The topics that were read from the volume for this request. */
+  readonly reread: ReadonlySet<string>;
+  /** Collects the topics that must be read before the request can be answered. */
+  readonly unknown: Set<string>;
 }
 
 /** A group's offsets. They are unpacked once, however often a request names the group. */
@@ -72,10 +83,11 @@ export function offsetFetchHandler(
     largeReplies: true,
     isRepeatable: true,
     handle(request, { apiVersion, connectionState }, access) {
-      const { clock, config, groups } = broker;
+      const { clock, config, groups, topics } = broker;
       const { requireStable } = request;
-      const terms = { access, apiVersion, requireStable, answers: new RepeatedKeyResponses(), sources: new Map() };
-      const answer = () => {
+      const read = (reread: ReadonlySet<string>, unknown: Set<string>) => {
+        const answers = new RepeatedKeyResponses();
+        const terms = { access, apiVersion, requireStable, answers, sources: new Map(), reread, unknown };
         if (apiVersion < SEVERAL_SINCE) return responseForOne(broker, terms, request);
         const parts = partsOf(broker, request.groups);
         if (parts.length === 1) return responseOf(fetchGroups(broker, terms, parts[0]));
@@ -88,6 +100,19 @@ export function offsetFetchHandler(
           }
           return responseOf(fetched.flat());
         });
+      };
+      const answer = () => {
+        const unknown = new Set<string>();
+        const completed = (response: Response) =>
+          unknown.size === 0 ? response : topics.reloadEach(unknown).then(
+            () => read(unknown, new Set()),
+            (error) => {
+              if (!(error instanceof DiskError)) throw error;
+              return response;
+            },
+          );
+        const response = read(new Set(), unknown);
+        return response instanceof Promise ? response.then(completed) : completed(response);
       };
       const groupIds = new Set(
         (apiVersion >= SEVERAL_SINCE ? request.groups : [request]).map(({ groupId }) => groupId),
@@ -138,7 +163,7 @@ function responseForOne(broker: Pick<Broker, "groups" | "topics">, terms: Terms,
 
 function fetchOffsets(
   { groups, topics }: Pick<Broker, "groups" | "topics">,
-  { access, apiVersion, requireStable, answers, sources }: Terms,
+  { access, apiVersion, requireStable, answers, sources, reread, unknown }: Terms,
   groupId: string,
   wanted: Wanted,
   { memberId, memberEpoch }: { readonly memberId: string | null; readonly memberEpoch: number } = NO_MEMBER,
@@ -148,11 +173,16 @@ function fetchOffsets(
     if (!sources.has(groupId)) sources.set(groupId, { offsets: groups.of(groupId).offsetsOf(groupId) });
     return sources.get(groupId)!;
   };
-  const isUndecided = ({ name }: { name: string }) =>
-    !hasIds && topics.readable.get(name) === undefined && sourceOf().offsets?.hasTopic(name) && access.sees("topic", name);
+  const topicProblem = () => {
+    const names = (hasIds ? [] : wanted ?? []).map(({ name }) => name).filter((name) =>
+      topics.readable.get(name) === undefined && (!reread.has(name) || topics.isInDoubt(name)) &&
+      sourceOf().offsets?.hasTopic(name) && access.sees("topic", name)
+    );
+    for (const name of names) unknown.add(name);
+    return names.length > 0 ? ErrorCode.COORDINATOR_LOAD_IN_PROGRESS : ErrorCode.NONE;
+  };
   const errorCode = access.check("Describe", "group", groupId) || groups.of(groupId).availability ||
-    groups.of(groupId).fetchProblem(groupId, memberId, memberEpoch) ||
-    (wanted?.some(isUndecided) ? ErrorCode.COORDINATOR_LOAD_IN_PROGRESS : ErrorCode.NONE);
+    groups.of(groupId).fetchProblem(groupId, memberId, memberEpoch) || topicProblem();
   if (errorCode !== ErrorCode.NONE) {
     const refused = apiVersion >= GROUP_ERROR_SINCE
       ? []

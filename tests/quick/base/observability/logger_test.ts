@@ -1,9 +1,10 @@
 import assert from "node:assert/strict";
 import { createLogger, errorText, type LoggerOptions } from "../../../../lib/base/observability/logger.ts";
+import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 
 function recorder(options: Partial<LoggerOptions> = {}) {
   const lines: string[] = [];
-  const clock = { wallMs: () => Date.UTC(2024, 0, 2, 3, 4, 5, 6) };
+  const clock = new SimulatedClock(Date.UTC(2024, 0, 2, 3, 4, 5, 6));
   const logger = createLogger({
     level: "info",
     format: "json",
@@ -11,7 +12,7 @@ function recorder(options: Partial<LoggerOptions> = {}) {
     write: (line) => void lines.push(line),
     ...options,
   });
-  return { lines, logger };
+  return { lines, logger, clock };
 }
 
 Deno.test("A JSON log line holds time, level, message and the fields", () => {
@@ -83,7 +84,7 @@ Deno.test("The logger drops lines while its output fails, and reports their coun
 });
 
 Deno.test("Recent warnings are counted by message and bounded, and leave the audit trail out", () => {
-  const logger = createLogger({ level: "info", format: "json", clock: { wallMs: () => 7 }, write: () => {} });
+  const logger = createLogger({ level: "info", format: "json", clock: new SimulatedClock(7), write: () => {} });
   for (let at = 0; at < 100; at++) {
     logger.warn(`rare ${at}`);
     logger.with({ at }).error("frequent");
@@ -98,4 +99,58 @@ Deno.test("Recent warnings are counted by message and bounded, and leave the aud
     details: "at=99",
     count: 100,
   });
+});
+
+const countsIn = (lines: string[]) => lines.map((line) => JSON.parse(line).repeated);
+
+Deno.test("A lasting error is written at once, and then once a minute with a count", () => {
+  const { lines, logger, clock } = recorder();
+  for (let second = 0; second < 150; second++) {
+    logger.with({ topic: "t" }).error("failed", { error: new Error("EIO") });
+    clock.advance(1000);
+  }
+  assert.deepEqual(countsIn(lines), [undefined, 59, 60]);
+  clock.advance(600_000);
+  assert.deepEqual(lines.slice(3).map((line) => JSON.parse(line)), [{
+    time: "2024-01-02T03:07:05.006Z",
+    level: "error",
+    message: "failed",
+    topic: "t",
+    error: "Error: EIO",
+    repeated: 30,
+    lastTime: "2024-01-02T03:06:34.006Z",
+  }]);
+  logger.with({ topic: "t" }).error("failed", { error: new Error("EIO") });
+  assert.deepEqual(countsIn(lines.slice(4)), [undefined]);
+  assert.equal(logger.recentWarnings()[0].count, 151);
+});
+
+Deno.test("Lines with other fields, informational lines and the audit trail are not held back", () => {
+  const { lines, logger } = recorder();
+  for (const partition of [0, 1]) {
+    logger.warn("stalled", { partition });
+    logger.info("leading");
+    logger.unfiltered().warn("access denied");
+  }
+  assert.deepEqual(countsIn(lines), Array(6).fill(undefined));
+});
+
+Deno.test("Retries of a write count as repetitions although their temporary files differ, and a flush reports them", () => {
+  const { lines, logger } = recorder();
+  for (const counter of ["9", "a", "b"]) logger.error("failed", { error: `create /data/a.json.w-${counter}.tmp: EIO` });
+  logger.flush();
+  assert.deepEqual(countsIn(lines), [undefined, 2]);
+});
+
+Deno.test("A flood of different warnings makes the logger forget old lines, but not their counts", () => {
+  const { lines, logger } = recorder();
+  logger.warn("old");
+  logger.warn("old");
+  for (let at = 0; at < 1000; at++) {
+    logger.warn("flood", { text: String(at).padEnd(10_000) });
+    logger.warn("lasting");
+  }
+  logger.warn("old");
+  assert.deepEqual(countsIn(lines.filter((line) => line.includes('"old"'))), [undefined, 1, undefined]);
+  assert.deepEqual(countsIn(lines.filter((line) => line.includes('"lasting"'))), [undefined]);
 });

@@ -24,6 +24,7 @@ import { type InputOf, type ValueOf, ZERO_UUID } from "../../../../lib/protocol/
 import { RawClient } from "../../../support/clients/raw_client.ts";
 import { until } from "../../../support/processes/broker_process.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
+import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 
 export type HeartbeatRequest = ValueOf<typeof heartbeatRequest>;
 export type HeartbeatResponse = InputOf<typeof heartbeatResponse>;
@@ -65,7 +66,7 @@ export function loggedLines() {
   const logger = createLogger({
     level: "info",
     format: "json",
-    clock: { wallMs: () => 0 },
+    clock: new SimulatedClock(),
     write: (line) => logged.push(JSON.parse(line)),
   });
   return { logged, logger };

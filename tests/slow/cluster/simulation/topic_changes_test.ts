@@ -7,6 +7,7 @@ import assert from "node:assert/strict";
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../../../lib/base/errors.ts";
 import type { ClusterNode } from "../../../../lib/broker/join_cluster.ts";
 import { stateOf, type Topic, type Topics } from "../../../../lib/cluster/topics/topic_registry.ts";
+import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { ClusterWorld, commitOffset } from "../../../quick/cluster/simulation/cluster_world.ts";
 import { loadState } from "../../../support/brokers/cluster_state.ts";
 import { forEachSeed, isReplay } from "../../../support/seeds.ts";
@@ -157,6 +158,50 @@ Deno.test("DeleteTopics times out, and recreation waits, while any broker still 
   caughtUp.resolve();
   await world.pass(2000);
   assert.deepEqual(nodes.map(({ metadata }) => metadata.topics.get("t")?.partitionCount), [1, 1, 1]);
+});
+
+/** Replaces a topic with an empty one, as a restore in place does. */
+function replace({ metadata: { topics } }: ClusterNode, { name, topicId, partitionCount, overrides }: Topic) {
+  const done = () => Promise.resolve();
+  const content = { replaces: topicId, write: done, beforeCommit: done, overrides: () => overrides };
+  return topics.create(
+    name,
+    () => ({ name, partitionCount, replicationFactor: 1, overrides, leaders: new Map(), content }),
+  );
+}
+
+Deno.test("A topic that is restored in place gets no leaders while any broker still serves the former one", async () => {
+  const { world, nodes, topic } = await withOffset();
+  const slow = nodes.find(({ assignment, membership }) => assignment.controllerId !== membership.nodeId)!;
+  const caughtUp = Promise.withResolvers<void>();
+  const reloadEach = slow.metadata.topics.reloadEach.bind(slow.metadata.topics);
+  slow.metadata.topics.reloadEach = (names) => caughtUp.promise.then(() => reloadEach(names));
+  const ledIds = () =>
+    [0, 1, 2].flatMap((index) => nodes.flatMap(({ storage }) => storage.partitions.get("t", index)?.topicId ?? []));
+  let restored: Topic | Refusal | undefined;
+  void replace(nodes.find((node) => node !== slow)!, topic).then((outcome) => restored = outcome);
+  await world.pass(5000);
+  assert.deepEqual([restored, ledIds()], [undefined, [topic.topicId]]);
+  caughtUp.resolve();
+  await world.pass(2000);
+  assert.deepEqual(ledIds(), Array(3).fill((restored as Topic).topicId));
+});
+
+Deno.test("A broker that cannot read a restored topic takes no offsets for the former one", async () => {
+  const { world, nodes, topic } = await withOffset();
+  const sick = nodes.find(({ assignment, membership }) => assignment.controllerId !== membership.nodeId)!;
+  const { topics } = sick.metadata;
+  const { reload } = topics;
+  topics.reload = () => Promise.reject(new DiskError("hung", "read", "t"));
+  const restoring = replace(nodes.find((node) => node !== sick)!, topic);
+  await world.pass(3000);
+  const { topicId } = await restoring as Topic;
+  assert.equal(topics.get("t"), undefined);
+  topics.reload = reload;
+  await world.pass(4000);
+  assert.equal(topics.get("t")?.topicId, topicId);
+  assert.deepEqual([0, 1, 2].map((index) => world.leaders("t", index).length), [1, 1, 1]);
+  assert.deepEqual(nodes.flatMap(({ coordinators }) => coordinators.groups.of("g").offsetCount("g") ?? []), [0]);
 });
 
 Deno.test("The offsets of a topic that was deleted while their group had no coordinator are dropped", async () => {

@@ -5,11 +5,13 @@ import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { workerId } from "../../../../lib/cluster/membership/worker_ids.ts";
 import { withCluster } from "../../../support/brokers/cluster_case.ts";
 import { Load } from "../../../support/brokers/cluster_load.ts";
+import { tryAdmin } from "../../../support/processes/admin.ts";
 import { until } from "../../../support/processes/broker_process.ts";
 import { canInjectFaults, InjectedFaults } from "../../../support/volumes/injected_faults.ts";
 import { hasSillyVolumes, sillyVolume } from "../../../support/volumes/silly_volume.ts";
 import {
   assertSessionsKept,
+  onWire,
   outlastSession,
   read,
   settings,
@@ -158,5 +160,38 @@ troubleTest("Hung partitions on a second worker do not block its other partition
     await healthy.verify();
     faults.end();
     await hung;
+  });
+});
+
+troubleTest("A file that hangs during compaction does not stop that of other partitions", canInjectFaults, async () => {
+  using faults = new InjectedFaults();
+  const own = { ...settings, "log.cleaner.backoff.ms": "100" };
+  await withCluster({ brokerCount: 1, settings: own, optionsOf: () => faults }, async (cluster) => {
+    const [broker] = cluster.brokers;
+    const compact = async (topic: string) => {
+      const { code, err } = await tryAdmin(`topics alter ${topic} --config cleanup.policy=compact`, broker);
+      assert.equal(code, 0, err);
+    };
+    const untilCompacted = (topic: string) =>
+      until(async () => (await cluster.readAll(topic, 0))[0][1] !== "old", `the compaction of ${topic}`, 60_000);
+    for (const topic of ["sick", "healthy"]) {
+      await cluster.createTopic(topic, 1, { "segment.ms": "1", "min.cleanable.dirty.ratio": "0" });
+      for (const [at, value] of ["old", "new", "active"].entries()) {
+        const batch = { records: [{ key: "k", value }], timestamp: Date.now() + 1000 * (at - 3) };
+        await onWire(broker, (wire) => wire.append(topic, batch));
+      }
+    }
+
+    faults.start("hang", `/sick/0/${"0".repeat(20)}.log`);
+    await compact("sick");
+    await untilHealth(broker, /does not respond.*sick/);
+    await compact("healthy");
+    await untilCompacted("healthy");
+
+    faults.end();
+    await untilHealth(broker, null);
+    await untilCompacted("sick");
+    assert.deepEqual(await read(cluster, "sick"), ["new", "active"]);
+    assertSessionsKept(cluster);
   });
 });
