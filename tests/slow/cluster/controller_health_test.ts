@@ -78,7 +78,8 @@ for (
         try {
           await until(() => controller?.isActive() ?? true, "the controller to be active", 60_000);
           await cluster.createTopic("before", 1);
-          faults.start(fault, "/assignment");
+          // Only the temporary files, whose names begin with a dot.
+          faults.start(fault, "/.assignment");
           // The request may time out. The topic is created anyway.
           const creating = cluster.createTopic("meanwhile", 1).catch(() => {});
           await untilHealth(

@@ -4,6 +4,12 @@
  */
 
 import assert from "node:assert/strict";
+import { ErrorCode, isRefusal } from "../../../lib/base/errors.ts";
+import { silentLogger } from "../../../lib/base/observability/logger.ts";
+import { type ActiveController, startController } from "../../../lib/cluster/controller/start_controller.ts";
+import type { Topics } from "../../../lib/cluster/topics/topic_registry.ts";
+import { BrokerConfig } from "../../../lib/config/broker_config.ts";
+import { steadyClock } from "../../support/brokers/steady_clock.ts";
 import { WireBroker } from "../../support/brokers/wire_broker.ts";
 import { type Loose, LooseClient } from "../../support/clients/loose_client.ts";
 import { until } from "../../support/processes/broker_process.ts";
@@ -30,4 +36,44 @@ Deno.test("A created, expanded or recreated topic has leaders and is known to ev
   await assertKnown(topicId, 6);
   await second.deleteTopic("orders");
   await assertKnown(await first.createTopic("orders", {}, 4), 4);
+});
+
+Deno.test("A dedicated controller does not recreate a topic while a broker still serves the former one", async () => {
+  let served!: Topics;
+  await using wire = await WireBroker.start({}, {
+    instruments: {
+      coordinatorClock: steadyClock,
+      wrap: (handler) => handler,
+      attach: (all) => served = all.broker.topics,
+    },
+  });
+  const formerId = await wire.createTopic("orders");
+  const active = Promise.withResolvers<ActiveController>();
+  const controller = await startController(BrokerConfig.of({ "log.dir": wire.folder }), silentLogger, {
+    onActive: (one) => (active.resolve(one), { stop: () => Promise.resolve() }),
+  });
+  const caughtUp = Promise.withResolvers<void>();
+  try {
+    await until(() => controller.isActive, "the controller to be active", 60_000);
+    const { topics } = await active.promise;
+    await until(() => topics.get("orders") !== undefined, "the controller to know the topic");
+    const reloadEach = served.reloadEach.bind(served);
+    served.reloadEach = (names) => caughtUp.promise.then(() => reloadEach(names));
+    const plan = { name: "orders", partitionCount: 1, replicationFactor: 1, overrides: new Map(), leaders: new Map() };
+    await until(async () => {
+      await topics.delete(topics.get("orders")!, 500);
+      return topics.get("orders") === undefined;
+    }, "the deletion");
+    const early = await topics.create("orders", () => plan, 500);
+    assert.equal(isRefusal(early) && early.errorCode, ErrorCode.REQUEST_TIMED_OUT);
+    assert.equal(served.get("orders")?.topicId, formerId);
+
+    caughtUp.resolve();
+    const created = await topics.create("orders", () => plan);
+    assert.ok(!isRefusal(created));
+    await until(() => served.get("orders")?.topicId === created.topicId, "the broker to serve the new topic");
+  } finally {
+    caughtUp.resolve();
+    await controller.stop();
+  }
 });

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { workerId } from "../../../../lib/cluster/membership/worker_ids.ts";
+import { logFileName } from "../../../../lib/partition_state.ts";
 import { withCluster } from "../../../support/brokers/cluster_case.ts";
 import { Load } from "../../../support/brokers/cluster_load.ts";
 import { tryAdmin } from "../../../support/processes/admin.ts";
@@ -182,7 +183,7 @@ troubleTest("A file that hangs during compaction does not stop that of other par
       }
     }
 
-    faults.start("hang", `/sick/0/${"0".repeat(20)}.log`);
+    faults.start("hang", `/sick/0/${logFileName(0, 0)}`);
     await compact("sick");
     await untilHealth(broker, /does not respond.*sick/);
     await compact("healthy");
