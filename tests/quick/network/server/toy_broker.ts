@@ -24,7 +24,6 @@ import { type InputOf, type ValueOf, ZERO_UUID } from "../../../../lib/protocol/
 import { RawClient } from "../../../support/clients/raw_client.ts";
 import { until } from "../../../support/processes/broker_process.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
-import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 
 export type HeartbeatRequest = ValueOf<typeof heartbeatRequest>;
 export type HeartbeatResponse = InputOf<typeof heartbeatResponse>;
