@@ -13,7 +13,7 @@ import { BufferPool } from "../segment/buffer_pool.ts";
 import { BatchCleaner, type LastOfProducer } from "./batch_cleaner.ts";
 import { type CleanedGroup, type SealedSegment, writeCleaned } from "./cleaned_segment.ts";
 import { KeyCollector } from "./cleaner_keys.ts";
-import { CleaningInterrupted, type Pace } from "./cleaner_pace.ts";
+import type { Pace } from "./cleaner_pace.ts";
 import { readBatches } from "./cleaner_reader.ts";
 import { CleanedTransactions } from "./cleaner_transactions.ts";
 import { LastRecords } from "./last_records.ts";
@@ -67,7 +67,7 @@ export interface CleaningTask {
 }
 
 export interface CleaningParts {
-  readonly disk: UnfencedDisk;
+  readonly disk: Pick<UnfencedDisk, "open">;
   /** Called after each wait. Throws to abort the pass. */
   throwIfAborted(): void;
 }
@@ -97,16 +97,11 @@ export class InlineCleaningTask implements CleaningTask {
   readonly #last: LastRecords;
   readonly #collector: KeyCollector;
   #cleaner: BatchCleaner | null = null;
-  readonly #unfinished: Map<string, FileHandle>;
+  /** The open files that await {@link finish}, by path. */
+  readonly #unfinished = new Map<string, FileHandle>();
   readonly #buffers: BufferPool;
 
-  /** @param unfinished the open files that await {@link finish}, by path */
-  constructor(
-    plan: CleaningPlan,
-    parts: CleaningParts & { readonly pace: Pace },
-    unfinished = new Map<string, FileHandle>(),
-  ) {
-    this.#unfinished = unfinished;
+  constructor(plan: CleaningPlan, parts: CleaningParts & { readonly pace: Pace }) {
     this.#plan = plan;
     this.#parts = parts;
     const { dedupeBytes: maxBytes, loadFactor, secret, cleanedUpTo, aborted } = plan;
@@ -138,9 +133,7 @@ export class InlineCleaningTask implements CleaningTask {
   }
 
   async finish(path: TemporaryPath): Promise<void> {
-    const file = this.#unfinished.get(path);
-    // The thread that wrote the file has ended, so a sync can no longer prove that its writes succeeded.
-    if (file === undefined) throw new CleaningInterrupted("the cleaned file is no longer open");
+    const file = this.#unfinished.get(path)!;
     this.#unfinished.delete(path);
     try {
       await file.sync();

@@ -3,6 +3,10 @@
  * offset or does not exist gets offset −1 and no error. With `requireStable` (KIP-447), a partition with a pending
  * transactional offset gets UNSTABLE_OFFSET_COMMIT. A consumer-protocol member must send its current epoch (KIP-848).
  *
+ * Only offsets that were committed for the topic that has the name now are returned. If the group has offsets in a
+ * requested topic that this broker does not know, the topic is read from the volume first: it may have just been restored
+ * or recreated. If that fails, the group gets COORDINATOR_LOAD_IN_PROGRESS.
+ *
  * Commits in flight are awaited. A client may send this request right after a commit, and must not get an older offset.
  */
 
@@ -11,10 +15,16 @@ import { currentClient } from "../../../base/client.ts";
 import { finishesWithin, yieldToEventLoop } from "../../../base/clock.ts";
 import { ErrorCode } from "../../../base/errors.ts";
 import type { CommittedOffsets } from "../../../coordinator/groups/durable_offsets.ts";
-import { type CommittedOffset, OffsetTable, type PartitionOffset } from "../../../coordinator/groups/offsets.ts";
+import {
+  belongsTo,
+  type CommittedOffset,
+  OffsetTable,
+  type PartitionOffset,
+} from "../../../coordinator/groups/offsets.ts";
 import { offsetFetchRequest, offsetFetchResponse } from "../../../protocol/messages/offset_fetch.ts";
 import { type InputOf, type ValueOf, ZERO_UUID } from "../../../protocol/schema.ts";
 import type { Access } from "../../../security/authorization/authorizer.ts";
+import { DiskError } from "../../../volume/disk/disk.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import { RepeatedKeyResponses } from "../shared/repeated_keys.ts";
 import type { Broker } from "../shared/served_broker.ts";
@@ -33,6 +43,10 @@ interface Terms {
   readonly requireStable: boolean;
   readonly answers: RepeatedKeyResponses;
   readonly sources: Map<string, Source>;
+  /** The topics that were read from the volume for this request. */
+  readonly reread: ReadonlySet<string>;
+  /** Collects the topics that must be read before the request can be answered. */
+  readonly unknown: Set<string>;
 }
 
 /** A group's offsets. They are unpacked once, however often a request names the group. */
@@ -69,10 +83,11 @@ export function offsetFetchHandler(
     largeReplies: true,
     isRepeatable: true,
     handle(request, { apiVersion, connectionState }, access) {
-      const { clock, config, groups } = broker;
+      const { clock, config, groups, topics } = broker;
       const { requireStable } = request;
-      const terms = { access, apiVersion, requireStable, answers: new RepeatedKeyResponses(), sources: new Map() };
-      const answer = () => {
+      const read = (reread: ReadonlySet<string>, unknown: Set<string>) => {
+        const answers = new RepeatedKeyResponses();
+        const terms = { access, apiVersion, requireStable, answers, sources: new Map(), reread, unknown };
         if (apiVersion < SEVERAL_SINCE) return responseForOne(broker, terms, request);
         const parts = partsOf(broker, request.groups);
         if (parts.length === 1) return responseOf(fetchGroups(broker, terms, parts[0]));
@@ -85,6 +100,19 @@ export function offsetFetchHandler(
           }
           return responseOf(fetched.flat());
         });
+      };
+      const answer = () => {
+        const unknown = new Set<string>();
+        const completed = (response: Response) =>
+          unknown.size === 0 ? response : topics.reloadEach(unknown).then(
+            () => read(unknown, new Set()),
+            (error) => {
+              if (!(error instanceof DiskError)) throw error;
+              return response;
+            },
+          );
+        const response = read(new Set(), unknown);
+        return response instanceof Promise ? response.then(completed) : completed(response);
       };
       const groupIds = new Set(
         (apiVersion >= SEVERAL_SINCE ? request.groups : [request]).map(({ groupId }) => groupId),
@@ -135,13 +163,26 @@ function responseForOne(broker: Pick<Broker, "groups" | "topics">, terms: Terms,
 
 function fetchOffsets(
   { groups, topics }: Pick<Broker, "groups" | "topics">,
-  { access, apiVersion, requireStable, answers, sources }: Terms,
+  { access, apiVersion, requireStable, answers, sources, reread, unknown }: Terms,
   groupId: string,
   wanted: Wanted,
   { memberId, memberEpoch }: { readonly memberId: string | null; readonly memberEpoch: number } = NO_MEMBER,
 ) {
+  const hasIds = apiVersion >= TOPIC_IDS_SINCE;
+  const sourceOf = () => {
+    if (!sources.has(groupId)) sources.set(groupId, { offsets: groups.of(groupId).offsetsOf(groupId) });
+    return sources.get(groupId)!;
+  };
+  const topicProblem = () => {
+    const names = (hasIds ? [] : wanted ?? []).map(({ name }) => name).filter((name) =>
+      topics.readable.get(name) === undefined && (!reread.has(name) || topics.isInDoubt(name)) &&
+      sourceOf().offsets?.hasTopic(name) && access.sees("topic", name)
+    );
+    for (const name of names) unknown.add(name);
+    return names.length > 0 ? ErrorCode.COORDINATOR_LOAD_IN_PROGRESS : ErrorCode.NONE;
+  };
   const errorCode = access.check("Describe", "group", groupId) || groups.of(groupId).availability ||
-    groups.of(groupId).fetchProblem(groupId, memberId, memberEpoch);
+    groups.of(groupId).fetchProblem(groupId, memberId, memberEpoch) || topicProblem();
   if (errorCode !== ErrorCode.NONE) {
     const refused = apiVersion >= GROUP_ERROR_SINCE
       ? []
@@ -152,14 +193,9 @@ function fetchOffsets(
       }));
     return { topics: refused, errorCode };
   }
-  const source = sources.get(groupId) ?? { offsets: groups.of(groupId).offsetsOf(groupId) };
-  sources.set(groupId, source);
+  const source = sourceOf();
   const { offsets } = source;
-  // Hides offsets of a deleted topic with this name, which the coordinator may still hold: they would skip records.
-  const isCurrent = ({ topic, topicId }: PartitionOffset) => {
-    const currentId = topics.isInDoubt(topic) ? undefined : topics.readable.get(topic)?.topicId;
-    return currentId === undefined || (topicId ?? currentId) === currentId;
-  };
+  const isCurrent = (offset: PartitionOffset) => belongsTo(offset, topics.readable.get(offset.topic));
   const resultIn = (topic: string, index: number, committed?: CommittedOffset) =>
     requireStable && groups.of(groupId).isUnstable(groupId, topic, index)
       ? resultOf(index, undefined, ErrorCode.UNSTABLE_OFFSET_COMMIT)
@@ -171,7 +207,6 @@ function fetchOffsets(
     (source.annotated ??= new OffsetTable()).set(committed);
     return answers.of(committed, () => resultIn(topic, index, committed));
   };
-  const hasIds = apiVersion >= TOPIC_IDS_SINCE;
   if (wanted === null) {
     return answers.of(groupId, () => {
       const all = (offsets?.topics() ?? []).map((name) => ({
@@ -179,7 +214,7 @@ function fetchOffsets(
         topicId: topics.readable.get(name)?.topicId ?? ZERO_UUID,
         partitions: offsets!.ofTopic(name).filter(isCurrent).map((one) => resultIn(name, one.partition, one)),
       })).filter(({ name, partitions }) => partitions.length > 0 && access.sees("topic", name));
-      return { topics: hasIds ? all.filter(({ topicId }) => topicId !== ZERO_UUID) : all, errorCode };
+      return { topics: all, errorCode };
     });
   }
   const found = wanted.map(({ name, topicId, partitionIndexes }) => {
