@@ -65,7 +65,7 @@ export function loggedLines() {
   const logger = createLogger({
     level: "info",
     format: "json",
-    clock: { wallMs: () => 0 },
+    clock: new SimulatedClock(),
     write: (line) => logged.push(JSON.parse(line)),
   });
   return { logged, logger };
