@@ -20,13 +20,14 @@ import type { TopicDefinition } from "../cluster/topics/deleted_topics.ts";
 import { tombstoneOf, writeTopicFiles } from "../cluster/topics/topic_store.ts";
 import { overridesToJson, type TopicOverrides } from "../config/topic_config.ts";
 import { RemoteReader } from "../storage/remote/remote_reader.ts";
-import { folderOf } from "../volume/disk/atomic_replace.ts";
+import { folderOf, temporaryPath } from "../volume/disk/atomic_replace.ts";
 import { type Disk, ignoreDiskError } from "../volume/disk/disk.ts";
 import { makeDurableFolder } from "../volume/disk/durable_folder.ts";
 import { exists } from "../volume/disk/exists.ts";
 import { unfenced } from "../volume/disk/json_file.ts";
 import { listIfExists } from "../volume/disk/list_if_exists.ts";
 import { createMarker } from "../volume/disk/marker_file.ts";
+import { unfitNames, unfitNameText } from "../volume/disk/unfit_names.ts";
 import { clusterFolderOf, STANDBY_FOLDER, UNFINISHED_RESTORE } from "../volume/layout.ts";
 import type { Omissions, RecoveryPoint } from "./assessment.ts";
 import { type BackupState, backupStateFile, newBackupState } from "./backup_state.ts";
@@ -93,6 +94,8 @@ export async function restoreCluster(options: RestoreOptions): Promise<RestoreRe
   const marker = `${dataFolder}/${UNFINISHED_RESTORE}`;
   const attempt = `${random.uuid()}.json`;
   await begin(options, url, marker, attempt);
+  const [unfit] = await unfitNames(disk, temporaryPath(disk, `${dataFolder}/names`), topics.map(({ name }) => name));
+  if (unfit !== undefined) throw new CommandFailure(`${unfitNameText(unfit)}; restore to another volume`);
   const pins = takeOver ? [] : [{ url, key: `pins/${attempt}`, backup }];
   const [pinProblem = null] = await renewPins(options, pins);
 

@@ -29,6 +29,7 @@ import {
 } from "../../config/topic_config.ts";
 import { brokerSynonyms, type TopicSettingName, type TopicSettingValues } from "../../config/topic_settings.ts";
 import { DiskError, ignoreDiskError, isHung } from "../../volume/disk/disk.ts";
+import { unfitNameText } from "../../volume/disk/unfit_names.ts";
 import {
   type ChangeFence,
   ChangeTimeoutError,
@@ -393,11 +394,15 @@ export class Topics {
       await this.reloadEach(new Set([name, ...this.namesLike(collisionKey(name))]));
       const planned = plan();
       if (isRefusal(planned)) return planned;
+      if (!await this.#options.store.canHold(name)) {
+        return refuse(ErrorCode.INVALID_TOPIC_EXCEPTION, unfitNameText(name));
+      }
       if (planned.content === undefined && await this.#options.store.isBeingImported(name)) {
         const advice = `wait for its cut-over, or remove its copy with "kaas import-kafka --discard --topics ${name}"`;
         return refuse(ErrorCode.POLICY_VIOLATION, `topic ${name} is being imported; ${advice}`);
       }
       await this.#notify((listener) => listener.nameFreed?.(name, leftMs()));
+      await this.#options.store.finishDeletion(name, leftMs());
       const write = () => this.#writeExclusively(planned, leftMs);
       // Report a topic with manually chosen leaders at once, without waiting for concurrent creations. Meanwhile a
       // controller in this process could assign the topic without knowing those leaders.
@@ -438,13 +443,13 @@ export class Topics {
     const config = overridesToJson(overrides);
     const partitions = range(0, partitionCount);
     const stored = { name, topicId: this.newId(), replicationFactor, config, partitions };
-    const commit = async (publish: (fence: ChangeFence) => Promise<void>) => {
-      if (content) await content.beforeCommit(stored.topicId);
-      return await this.#exclusively(name, leftMs(), async (fence) => {
+    const publishOnce = (publish: (fence: ChangeFence) => Promise<void>) =>
+      this.#exclusively(name, leftMs(), async (fence) => {
         if (content?.replaces !== undefined) {
           await this.#reloadLocked(fence, name);
           const present = this.#byId.get(content.replaces);
           if (present !== undefined) await this.#delete(fence, present);
+          if (present !== undefined && this.#options.store.isDeleting(name)) return "still open";
         }
         const taken = await this.#refusalIfTaken(fence, name);
         if (taken !== null) return taken;
@@ -455,6 +460,14 @@ export class Topics {
         if (content === undefined) this.#created.add(topic);
         return topic;
       });
+    const commit = async (publish: (fence: ChangeFence) => Promise<void>) => {
+      if (content) await content.beforeCommit(stored.topicId);
+      for (;;) {
+        const outcome = await publishOnce(publish);
+        if (outcome !== "still open") return outcome;
+        await this.#notify((listener) => listener.nameFreed?.(name, leftMs()));
+        await this.#options.store.finishDeletion(name, leftMs());
+      }
     };
     return await this.#options.store.stageTopic(stored, commit, content);
   }
@@ -477,8 +490,11 @@ export class Topics {
   delete(topic: Topic, timeoutMs?: number): Promise<Refusal | null> {
     return this.#request(topic.name, timeoutMs, async (leftMs) => {
       const refusal = await this.#change(topic, leftMs(), (fence, present) => this.#delete(fence, present));
-      if (refusal === null) await this.#notify((listener) => listener.nameFreed?.(topic.name, leftMs()));
-      return refusal;
+      if (refusal !== null) return refusal;
+      await this.#notify((listener) => listener.nameFreed?.(topic.name, leftMs()));
+      // The deletion is final, even if another program still has a file open. The sweep tries again.
+      await this.#options.store.finishDeletion(topic.name, leftMs()).catch(ignoreDiskError);
+      return null;
     });
   }
 

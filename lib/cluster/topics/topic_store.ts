@@ -4,16 +4,17 @@
  *     DATA/<topic>/.topic-id.json     {"topicId": "<uuid>"}, "replicationFactor" if it is above 1, and "hasConfig"
  *     DATA/<topic>/.config.json       the topic's overrides; may be missing unless "hasConfig"
  *     DATA/<topic>/.*.json.copy       copies of those two
+ *     DATA/<topic>/.deleting          the topic is deleted, but open files keep its folder from being renamed
  *     DATA/<topic>/<n>/               partition n
  *     DATA/.deleted/<topic>-<uuid>/   a deleted topic; see `deleted_topics.ts`
  *     DATA/.deleted/.new-<uuid>/      a topic or partitions that are being created
  *     DATA/<topic>@<uuid>/            a topic that was set aside; never served or removed
  *
  * Invariants:
- * - A topic's folder appears and disappears atomically, by one rename.
+ * - A topic appears and disappears atomically, by one rename.
  * - Every change holds the change lock and first checks the topic id. New folders are prepared without the lock.
  * - Only folders marked as being created or deleted are ever removed.
- * - A folder serves only the topic with exactly its name, also on a volume that ignores case.
+ * - A folder serves only the topic with exactly its name, also on a volume that ignores case or a final dot.
  * - No name is longer than 255 bytes.
  */
 
@@ -26,11 +27,12 @@ import type { Random } from "../../base/clock.ts";
 import { KEEP_RECORDS, overridesToJson, type TopicOverrides } from "../../config/topic_config.ts";
 import { parseSegmentFileName } from "../../partition_state.ts";
 import type { StorageLogger } from "../../storage/log/log_state.ts";
-import { replaceFiles, writeSynced } from "../../volume/disk/atomic_replace.ts";
+import { folderOf, replaceFiles, writeSynced } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError, type Entry, ignoreDiskError, ignoreGone, isHung } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";
 import { DamagedFileError, JsonFile } from "../../volume/disk/json_file.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
+import { isDoubtfulName, unfitNames } from "../../volume/disk/unfit_names.ts";
 import { Fence, LEADER_ROLE } from "../../volume/fence.ts";
 import { CLUSTER_FOLDER, clusterPath, COPY_NAME, DELETED_FOLDER, importedTopicsFolder } from "../../volume/layout.ts";
 import type { ChangeFence } from "../../volume/state/change_lock.ts";
@@ -87,6 +89,7 @@ export interface TopicStoreOptions extends DeletedTopicsOptions {
 
 const ID_NAME = ".topic-id.json";
 const CONFIG_NAME = ".config.json";
+const DELETING_NAME = ".deleting";
 const TOMBSTONE_PREFIX = "deleted-topic-";
 const NEW_PREFIX = ".new-";
 /** Kafka's rule for topic names; a folder with another name is not ours. */
@@ -130,6 +133,8 @@ export class FolderTopicStore {
   #deposed = new Set<string>();
   /** The paths whose removal has found open files. */
   #busy = new Set<string>();
+  /** The names of the folders in which {@link DELETING_NAME} was seen. */
+  readonly #deleting = new Set<string>();
   #ignoresCase: boolean | undefined;
   #removals = new Set<Promise<void>>();
 
@@ -164,6 +169,15 @@ export class FolderTopicStore {
       if (collides && await exists(disk, `${folder}/${copy.name}/${COPY_NAME}`)) return true;
     }
     return false;
+  }
+
+  /** Returns whether the volume can hold the folder of a topic with this name, also after its deletion. */
+  async canHold(name: string): Promise<boolean> {
+    if (!isDoubtfulName(name)) return true;
+    const { disk, dataFolder, random } = this.#options;
+    const topicId = random.uuid();
+    const scratch = `${dataFolder}/${DELETED_FOLDER}/${NEW_PREFIX}${topicId}`;
+    return (await unfitNames(disk, scratch, [name, deletedFolderName({ name, topicId })])).length === 0;
   }
 
   /** Runs a change of the named topic; see {@link ChangeLock.run}. */
@@ -339,6 +353,9 @@ export class FolderTopicStore {
    * 1. Record the deletion, and rename the folder into `.deleted`. A crash leaves either the topic or a folder that awaits removal.
    * 2. Sync both folders. The deletion is now durable, and the name can be reused.
    * 3. Remove the files. {@link sweep} retries after a failure.
+   *
+   * Windows refuses the rename while another broker has a file of the topic open. A marker in the folder then makes the
+   * deletion final, so that the other brokers close their files. {@link finishDeletion} renames the folder afterwards.
    */
   async deleteTopic(
     fence: ChangeFence,
@@ -346,26 +363,56 @@ export class FolderTopicStore {
     isClosed: () => Promise<void> = () => Promise.resolve(),
   ): Promise<void> {
     const { disk, dataFolder } = this.#options;
-    const deleted = `${dataFolder}/${DELETED_FOLDER}`;
-    const aside = this.deleted.folderOf(topic);
     try {
       const folder = await this.#folderOf(topic);
-      await disk.makeFolder(deleted);
-      // A deletion must also work on a full volume.
+      await disk.makeFolder(`${dataFolder}/${DELETED_FOLDER}`);
+      // A deletion must also work on a full volume. Without a tombstone, offsets remain until they expire.
       await this.recordDeletion(topic).catch(ignoreDiskError);
       if ("partitionCount" in topic && this.deleted.retentionMs > 0) {
         await settleAll([this.deleted.record(folder, topic), fence.syncClaim()]).catch((error) => {
           if (!(error instanceof DiskError && error.kind === "no-space")) throw error;
         });
       }
-      await fence.rename(folder, aside, deletedFolderName(topic));
+      await this.#moveAside(fence, topic, isClosed).catch(async (error) => {
+        if (!(error instanceof DiskError && error.kind === "permission")) throw error;
+        await fence.replace([{ path: `${folder}/${DELETING_NAME}`, bytes: new Uint8Array(0) }]);
+        this.#deleting.add(topic.name);
+      });
     } catch (error) {
       if (!(error instanceof DiskError) || error.kind !== "not-found") throw error;
-      return;
     }
-    await this.#syncs.run(deleted);
+  }
+
+  async #moveAside(fence: ChangeFence, topic: TopicIdentity, isClosed: () => Promise<void>): Promise<void> {
+    const { dataFolder } = this.#options;
+    const aside = this.deleted.folderOf(topic);
+    await fence.rename(`${dataFolder}/${topic.name}`, aside, deletedFolderName(topic));
+    await this.#syncs.run(folderOf(aside));
     await this.#syncs.run(dataFolder);
     this.#removeInBackground(aside, isClosed());
+  }
+
+  /** Returns whether a deleted topic's folder was last seen to have this name still; see {@link deleteTopic}. */
+  isDeleting(name: string): boolean {
+    return this.#deleting.has(name);
+  }
+
+  /**
+   * Renames the folder of a deleted topic that still has its name, if any. The caller must not hold the lock.
+   * @throws {DiskError} `"permission"` while a file of the topic is open
+   */
+  async finishDeletion(name: string, timeoutMs?: number): Promise<void> {
+    if (!this.isDeleting(name)) return;
+    const { disk, dataFolder, random } = this.#options;
+    const folder = `${dataFolder}/${name}`;
+    await this.locked(name, async (fence) => {
+      if (await exists(disk, `${folder}/${DELETING_NAME}`)) {
+        const topicId = (await idFile(disk, folder).read()).value?.topicId ?? random.uuid();
+        await fence.syncClaim();
+        await this.#moveAside(fence, { name, topicId }, () => Promise.resolve());
+      }
+      this.#deleting.delete(name);
+    }, timeoutMs);
   }
 
   /** Frees the space of a deleted topic before its time. {@link sweep} removes the files that are busy. */
@@ -417,6 +464,7 @@ export class FolderTopicStore {
   async sweep(): Promise<void> {
     const { disk, dataFolder, logger } = this.#options;
     const deleted = `${dataFolder}/${DELETED_FOLDER}`;
+    for (const name of [...this.#deleting]) await this.finishDeletion(name).catch(ignoreDiskError);
     await this.#sweepTombstones().catch(ignoreDiskError);
     let entries: Entry[];
     try {
@@ -451,9 +499,9 @@ export class FolderTopicStore {
     try {
       if (listing === "current") {
         await this.#refreshes.run(dataFolder);
+        if (await this.#isUnlisted(name)) return null;
         // Fail early if the topic does not exist, instead of looking up each of its files.
         await disk.stat(folder);
-        if (await this.#isOtherCase(name)) return null;
       }
       const id = await idFile(disk, folder).read();
       if (id.kind === "damaged") return "no id";
@@ -463,6 +511,10 @@ export class FolderTopicStore {
         return !name.startsWith(".") && await this.#partitionsHave(folder, isOfLog) ? "no id" : null;
       }
       const entries = await disk.list(folder);
+      if (entries.some((entry) => entry.name === DELETING_NAME)) {
+        this.#deleting.add(name);
+        return null;
+      }
       const partitions = partitionsOf(entries);
       const content = entries.some(isConfig) ? await configFile(disk, folder).read() : { kind: "missing" as const };
       if (content.kind === "missing") return { name, ...id.value, partitions };
@@ -498,12 +550,12 @@ export class FolderTopicStore {
     return await this.readTopic(fence, name);
   }
 
-  /** Returns whether a name resolves to a folder that differs in case, as it can on macOS and Windows. */
-  async #isOtherCase(name: string): Promise<boolean> {
-    const { disk, dataFolder } = this.#options;
+  /** Returns whether no folder has exactly this name, in the cases where the name could lead to another folder. */
+  async #isUnlisted(name: string): Promise<boolean> {
     // Every volume has this folder, in lower case.
     this.#ignoresCase ??= await this.isTaken(`${CLUSTER_FOLDER}/BROKERS`);
-    return this.#ignoresCase && !(await disk.list(dataFolder)).some((entry) => entry.name === name);
+    if (!this.#ignoresCase && !isDoubtfulName(name)) return false;
+    return !(await this.#listings.run(this.#options.dataFolder)).some((entry) => entry.name === name);
   }
 
   /** See {@link assignedCounts}. */

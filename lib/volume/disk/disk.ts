@@ -133,7 +133,10 @@ export interface Disk {
    * `parents: false`, the folder must be new and its parent must exist.
    */
   makeFolder(path: string, options?: { parents?: boolean }): Promise<void>;
-  /** Moves a file or folder, replacing a file at `to` atomically. */
+  /**
+   * Moves a file or folder, replacing a file at `to` atomically.
+   * @throws {DiskError} on Windows, `"permission"` for a folder with an open file below it
+   */
   rename(from: string, to: string): Promise<void>;
   /** Gives a file a further name, which must be new: a hard link. Durable after `syncFolder` of that name's folder. */
   link(from: string, to: string): Promise<void>;

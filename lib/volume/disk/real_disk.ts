@@ -251,7 +251,7 @@ export const realDisk: Disk = {
   async rename(from: string, to: string): Promise<void> {
     try {
       if (owner) await owner.inherit(from, to);
-      await (IS_WINDOWS ? renameWhenClosed(from, to) : Deno.rename(from, to));
+      await (IS_WINDOWS ? renameOnWindows(from, to) : Deno.rename(from, to));
     } catch (error) {
       throw asDiskError("rename", from, error);
     }
@@ -334,9 +334,19 @@ async function removeIfListedEmpty(path: string, error: unknown): Promise<void> 
   await Deno.remove(path);
 }
 
-/** Windows refuses a rename while a reader, such as a virus scanner, has a file open. This tries for about a second. */
-function renameWhenClosed(from: string, to: string): Promise<void> {
-  return retry(systemClock, () => Deno.rename(from, to), {
+/**
+ * Windows denies a rename while a reader, such as a virus scanner, has a file open, so this tries for about a second. It
+ * also denies a rename onto a folder, which must be reported as on POSIX: such a rename decides a race.
+ */
+function renameOnWindows(from: string, to: string): Promise<void> {
+  const rename = () =>
+    Deno.rename(from, to).catch(async (error) => {
+      const isOntoFolder = (await Deno.stat(to).catch(() => null))?.isDirectory;
+      throw isOntoFolder && error instanceof Deno.errors.PermissionDenied
+        ? new DiskError("exists", "rename", to)
+        : error;
+    });
+  return retry(systemClock, rename, {
     backoff: { minMs: 1, maxMs: 50 },
     timeoutMs: 1000,
     isRetriable: (error) => error instanceof Deno.errors.PermissionDenied,

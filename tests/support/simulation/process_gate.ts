@@ -24,6 +24,8 @@ export interface GateOptions {
 export class ProcessGate {
   /** The number of open handles, by path. */
   readonly #open = new Map<string, number>();
+  /** The handles below the gate, which the system closes when the process dies. */
+  readonly #handles = new Set<FileHandle>();
   #blocked = 0;
   #dead = false;
   #waiting: (() => void)[] = [];
@@ -60,11 +62,16 @@ export class ProcessGate {
     return [...this.#open.keys()];
   }
 
-  opened(path: string): void {
+  opened(handle: FileHandle): void {
+    const { path } = handle;
+    if (this.#dead) void handle.close();
+    this.#handles.add(handle);
     this.#open.set(path, (this.#open.get(path) ?? 0) + 1);
   }
 
-  closed(path: string): void {
+  closed(handle: FileHandle): void {
+    const { path } = handle;
+    this.#handles.delete(handle);
     const left = (this.#open.get(path) ?? 0) - 1;
     if (left > 0) this.#open.set(path, left);
     else this.#open.delete(path);
@@ -100,6 +107,7 @@ export class ProcessGate {
   /** SIGKILL. */
   kill(): void {
     this.#dead = true;
+    for (const handle of this.#handles) void handle.close();
     this.#waiting = [];
   }
 
@@ -208,7 +216,7 @@ class GatedHandle implements FileHandle {
   #last: Promise<unknown> = Promise.resolve();
 
   constructor(private readonly handle: FileHandle, private readonly gate: ProcessGate) {
-    gate.opened(handle.path);
+    gate.opened(handle);
   }
 
   get path(): string {
@@ -234,7 +242,7 @@ class GatedHandle implements FileHandle {
   }
   async close(): Promise<void> {
     await this.handle.close();
-    if (this.#isOpen) this.gate.closed(this.path);
+    if (this.#isOpen) this.gate.closed(this.handle);
     this.#isOpen = false;
   }
 

@@ -15,6 +15,8 @@
  * - **Time.** Asynchronous calls take a few turns of the event loop, and a sync takes many. Other calls run meanwhile.
  * - **Folders by handle.** As on NFS, a directory operation resolves its folders first and takes effect later, even if
  *   they were renamed in between.
+ * - **Windows' rules.** A sync needs a handle that may write. With {@link SimulatedDisk.isWindows}, a folder cannot be
+ *   renamed or removed while a file below it is open, and a rename never replaces a folder.
  *
  * Only one host uses the volume, so caches never differ and handles are never stale.
  *
@@ -61,6 +63,7 @@ export class SimulatedDisk implements Disk {
   faults: FaultRates = NO_FAULTS;
   /** Writes fail with ENOSPC once the files' total size would exceed this. */
   capacityBytes = Infinity;
+  isWindows = false;
   /** Calls so far. */
   operations = 0;
   openHandles = 0;
@@ -107,7 +110,7 @@ export class SimulatedDisk implements Disk {
   restart(): SimulatedDisk {
     this.#crashed = true;
     const random = this.#random.fork();
-    return new SimulatedDisk({
+    const disk = new SimulatedDisk({
       random,
       clock: this.#clock,
       volume: this.#volume.afterCrash(random),
@@ -115,6 +118,7 @@ export class SimulatedDisk implements Disk {
       journal: this.#journal,
       syncTurns: this.#syncTurns,
     });
+    return Object.assign(disk, { isWindows: this.isWindows });
   }
 
   /** Turns off all faults and the capacity limit. */
@@ -199,6 +203,8 @@ export class SimulatedDisk implements Disk {
       const node = nodeAt(source, line);
       const target = nodeAt(place, line);
       if (node === null) throw fail(line, "not-found");
+      if (this.isWindows && target?.kind === "folder") throw fail(line, "exists");
+      this.#refuseIfInUse(node, line);
       if (target?.kind === "folder" && target.current.size > 0) throw fail(line, "not-empty");
       if (target !== null && target.kind !== node.kind) throw fail(line, "io");
       this.#changeNames(line, () => this.#volume.rename(source!, place!));
@@ -218,6 +224,7 @@ export class SimulatedDisk implements Disk {
   async remove(path: string, options: { recursive?: boolean } = {}): Promise<void> {
     const node = this.#volume.find(path);
     if (options.recursive && node?.kind === "folder") {
+      if (this.isWindows) await this.#later("remove", path, "", 2, (line) => this.#refuseIfInUse(node, line));
       for (const name of [...node.current.keys()]) await this.remove(`${path}/${name}`, options);
     }
     const place = await this.#lookUp(path);
@@ -315,6 +322,10 @@ export class SimulatedDisk implements Disk {
     if (number === this.#crashAfter) this.#crashed = true;
   }
 
+  #refuseIfInUse(node: Node, line: LogLine): void {
+    if (this.isWindows && node.kind === "folder" && hasOpenFile(node)) throw fail(line, "permission", "a file is open");
+  }
+
   #mayFail(rate: number, line: LogLine): void {
     if (this.#random.chance(rate)) throw fail(line, "io");
   }
@@ -337,6 +348,10 @@ export class SimulatedDisk implements Disk {
 function nodeAt(place: Place | null, line: LogLine): Node | null {
   if (place === null || place.folder.isRemoved) throw fail(line, "not-found");
   return place.folder.current.get(place.name) ?? null;
+}
+
+function hasOpenFile(node: Node): boolean {
+  return node.kind === "file" ? node.openHandles > 0 : node.current.values().some(hasOpenFile);
 }
 
 function asFile(node: Node | null, line: LogLine): FileNode {

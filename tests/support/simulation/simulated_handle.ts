@@ -67,6 +67,7 @@ export class SimulatedHandle implements FileHandle {
     private readonly disk: DiskAccess,
   ) {
     this.#failuresTold = node.failedSyncs;
+    node.openHandles++;
   }
 
   read(position: number, into: Uint8Array): Promise<number> {
@@ -104,6 +105,7 @@ export class SimulatedHandle implements FileHandle {
     let covered = 0;
     return this.#exclusively("sync", () =>
       this.disk.sync(this.path, () => covered = this.node.changes, (line) => {
+        if (this.mode === "read") throw fail(line, "permission", "Windows cannot sync through a read-only handle");
         const random = this.disk.random();
         if (random.chance(this.disk.faults().sync)) {
           this.node.lose(covered, random, random.chance(0.5));
@@ -134,7 +136,10 @@ export class SimulatedHandle implements FileHandle {
   }
 
   close(): Promise<void> {
-    return this.#closing ??= this.#last.then(() => void this.disk.released());
+    return this.#closing ??= this.#last.then(() => {
+      this.node.openHandles--;
+      this.disk.released();
+    });
   }
 
   #exclusively<T>(operation: string, run: () => Promise<T>): Promise<T> {

@@ -68,6 +68,7 @@ export class FileNode {
   modifiedMs = 0;
   /** Syncs that failed so far. */
   failedSyncs = 0;
+  openHandles = 0;
   #current = new Content();
   #stable = new Content();
   #waiting: Change[] = [];

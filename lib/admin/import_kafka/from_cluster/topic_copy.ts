@@ -10,6 +10,7 @@
  * - A file is removed only after a checkpoint that no longer names it.
  */
 
+import { dirname } from "node:path";
 import * as z from "zod";
 import {
   type Preparation,
@@ -28,12 +29,14 @@ import { BrokerConfig } from "../../../config/broker_config.ts";
 import { effectiveSettings } from "../../../config/topic_config.ts";
 import { type LogConfig, logConfigOf } from "../../../storage/log/log_config.ts";
 import type { StoredShare } from "../../../storage/log/share_store.ts";
-import type { Replacement } from "../../../volume/disk/atomic_replace.ts";
+import { type Replacement, temporaryPath } from "../../../volume/disk/atomic_replace.ts";
 import { type Disk, ignoreGone } from "../../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../../volume/disk/durable_folder.ts";
+import { exists } from "../../../volume/disk/exists.ts";
 import { JsonFile } from "../../../volume/disk/json_file.ts";
 import { listIfExists } from "../../../volume/disk/list_if_exists.ts";
 import { Fence } from "../../../volume/fence.ts";
+import { unfitNames, unfitNameText } from "../../../volume/disk/unfit_names.ts";
 import { COPY_NAME, importedTopicsFolder } from "../../../volume/layout.ts";
 import { ImportError } from "../outcome.ts";
 import { PartitionCopy, savedPartition } from "./partition_copy.ts";
@@ -199,9 +202,11 @@ export function isSameTopic(
 export async function standingsOf(volume: Volume, names: readonly string[]): Promise<Map<string, Standing>> {
   const { disk, dataFolder } = volume;
   const present = new Map((await listIfExists(disk, dataFolder)).map(({ name }) => [collisionKey(name), name]));
+  const parent = await exists(disk, dataFolder) ? dataFolder : dirname(dataFolder);
+  const unfit = new Set(await unfitNames(disk, temporaryPath(disk, `${parent}/names`), names));
   const standingOf = async (name: string): Promise<Standing> => {
     const refused = (why: string) => ({ kind: "refused", why: `${name}: ${why}` } as const);
-    const problem = topicNameProblem(name);
+    const problem = topicNameProblem(name) ?? (unfit.has(name) ? unfitNameText(name) : null);
     if (problem !== null) return refused(`${problem}; leave it out with --exclude`);
     const taken = present.get(collisionKey(name));
     if (taken === undefined) return { kind: "free" };

@@ -24,10 +24,12 @@ import {
 } from "../../../config/topic_config.ts";
 import { brokerSynonyms } from "../../../config/topic_settings.ts";
 import { logConfigOf } from "../../../storage/log/log_config.ts";
+import { temporaryPath } from "../../../volume/disk/atomic_replace.ts";
 import { createClaim } from "../../../volume/disk/claim.ts";
 import type { Disk } from "../../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../../volume/disk/durable_folder.ts";
 import { listIfExists } from "../../../volume/disk/list_if_exists.ts";
+import { unfitNames, unfitNameText } from "../../../volume/disk/unfit_names.ts";
 import { clusterFolderOf, UNFINISHED_IMPORT } from "../../../volume/layout.ts";
 import { GroupJournals } from "../group_journals.ts";
 import { ImportError, type ImportReport } from "../outcome.ts";
@@ -118,11 +120,14 @@ class Import {
     await clusterIdOf({ disk, random, logger: silentLogger, clusterFolder: clusterFolderOf(dataFolder) }, clusterId);
     const copied = topics.filter(({ name }) => logs.has(name) && !isInternalTopic(name));
     const advance = this.options.onStart(bytesOf(copied.flatMap(({ name }) => logs.get(name)!)));
+    const unfit = await unfitNames(disk, temporaryPath(disk, `${dataFolder}/names`), copied.map(({ name }) => name));
     for (const topic of copied) {
-      await this.#attempt(
-        topic.name,
-        () => this.#copy(topic, logs.get(topic.name)!, (bytes) => advance(bytes, topic.name)),
-      );
+      const { name } = topic;
+      await this.#attempt(name, async () => {
+        const problem = topicNameProblem(name) ?? (unfit.includes(name) ? unfitNameText(name) : null);
+        if (problem !== null) throw new ImportError(problem);
+        await this.#copy(topic, logs.get(name)!, (bytes) => advance(bytes, name));
+      });
     }
     await this.#copyOffsets(logs.get(OFFSETS_TOPIC) ?? [], copied);
     await disk.syncFolder(dataFolder);
@@ -249,11 +254,6 @@ class Import {
   async #copy({ name, topicId, partitions }: KafkaTopic, logs: readonly Replica[], onCopied: (bytes: number) => void) {
     const { disk, clock, dataFolder } = this.options;
     const folder = `${dataFolder}/${name}`;
-    const problem = topicNameProblem(name);
-    if (problem !== null) throw new ImportError(problem);
-    if ((await listIfExists(disk, folder)).length > 0) {
-      throw new ImportError("its name differs only in case from another, and the volume ignores case");
-    }
     const overrides = this.#metadata === null ? KEEP_RECORDS : this.#overridesOf(name, this.#metadata);
     const config = logConfigOf(effectiveSettings(overrides, BrokerConfig.of()), BrokerConfig.of());
     const copyContext = { ...this.#readContext, clock, config, committing: this.#committing, onCopied };

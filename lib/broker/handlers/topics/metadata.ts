@@ -8,7 +8,7 @@
 import { YieldingItems } from "../../../base/async/yielding.ts";
 import { within } from "../../../base/clock.ts";
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../../base/errors.ts";
-import { isInternalTopic, topicNameProblem } from "../../../cluster/topics/topic_name.ts";
+import { collisionKey, isInternalTopic, topicNameProblem } from "../../../cluster/topics/topic_name.ts";
 import type { Topic } from "../../../cluster/topics/topic_registry.ts";
 import { metadataRequest, metadataResponse } from "../../../protocol/messages/metadata.ts";
 import { type InputOf, type ValueOf, ZERO_UUID } from "../../../protocol/schema.ts";
@@ -131,8 +131,10 @@ function byName(
   return within<Topic | Refusal>(broker.clock, CREATION_TIMEOUT_MS, creating, late).then(
     (outcome) => {
       if (!isRefusal(outcome)) return known(broker, outcome);
-      const collides = outcome.errorCode === ErrorCode.INVALID_TOPIC_EXCEPTION;
-      return absent(collides ? ErrorCode.UNKNOWN_TOPIC_OR_PARTITION : ErrorCode.LEADER_NOT_AVAILABLE);
+      if (outcome.errorCode !== ErrorCode.INVALID_TOPIC_EXCEPTION) return absent(ErrorCode.LEADER_NOT_AVAILABLE);
+      // Kafka calls a colliding name unknown. A name that the volume cannot hold must fail at once.
+      const collides = broker.topics.namesLike(collisionKey(name)).length > 0;
+      return absent(collides ? ErrorCode.UNKNOWN_TOPIC_OR_PARTITION : outcome.errorCode);
     },
   );
 }

@@ -14,6 +14,7 @@ const TOPICS = ["a", "b"];
 const PARTITIONS = 2;
 const LONG_EVERY = 100;
 const GUARDED_EVERY = 20;
+const WINDOWS_EVERY = 5;
 
 /** One schedule's outcome. */
 export interface Outcome {
@@ -28,6 +29,7 @@ export interface Outcome {
 export async function runSchedule(seed: number, flaws: Flaws = {}): Promise<Outcome> {
   const isLong = seed % LONG_EVERY === 0;
   const world = new ClusterWorld(seed, isLong ? 3000 : 1000, flaws, { isGuarded: seed % GUARDED_EVERY === 1 });
+  world.disk.isWindows = seed % WINDOWS_EVERY === 2;
   let failure: Error | null = null;
   try {
     await run(world, isLong ? 60 : 24);

@@ -101,6 +101,7 @@ Deno.test("Brokers that die or pause while they change topics lose no acknowledg
   let answered = 0;
   await forEachSeed(12, async (seed) => {
     const world = new ClusterWorld(seed, SESSION_MS);
+    world.disk.isWindows = seed % 3 === 2;
     answered += await play(world).finally(() => isReplay && console.log(world.log.join("\n")));
   });
   assert.ok(answered > 0);
@@ -169,6 +170,48 @@ function replace({ metadata: { topics } }: ClusterNode, { name, topicId, partiti
     () => ({ name, partitionCount, replicationFactor: 1, overrides, leaders: new Map(), content }),
   );
 }
+
+/** Three brokers on Windows, each with a file of the topic `t` open. */
+async function openOnWindows() {
+  const given = await withOffset();
+  given.world.disk.isWindows = true;
+  for (const index of [0, 1, 2]) {
+    void given.world.leaders("t", index)[0].node!.storage.partitions.get("t", index)!.opened();
+  }
+  await given.world.pass(SESSION_MS);
+  const names = async (folder: string) => (await given.world.disk.list(folder)).map(({ name }) => name);
+  return { ...given, names };
+}
+
+Deno.test("On Windows, a topic whose files other brokers have open is deleted", async () => {
+  const { world, nodes, topic, names } = await openOnWindows();
+  const deleting = nodes[1].metadata.topics.delete(topic);
+  await world.pass(3 * SESSION_MS);
+  assert.equal(await deleting, null);
+  assert.deepEqual([(await names("/data")).includes("t"), await names("/data/.deleted")], [false, [
+    `t-${topic.topicId}`,
+  ]]);
+});
+
+Deno.test("On Windows, a topic whose files other brokers have open is restored in place", async () => {
+  const { world, nodes, topic } = await openOnWindows();
+  const restoring = replace(nodes[1], topic);
+  await world.pass(3 * SESSION_MS);
+  const { topicId } = await restoring as Topic;
+  assert.deepEqual(nodes.map(({ metadata }) => metadata.topics.get("t")?.topicId), Array(3).fill(topicId));
+  assert.notEqual(topicId, topic.topicId);
+});
+
+Deno.test("On Windows, a deletion is final while another program has a file open, and the next start completes it", async () => {
+  const { world, nodes, topic, names } = await openOnWindows();
+  const file = await world.disk.open("/data/t/0/manifest.json", "read");
+  const deleting = nodes[1].metadata.topics.delete(topic);
+  await world.pass(3 * SESSION_MS);
+  assert.deepEqual([await deleting, nodes.flatMap(({ metadata }) => metadata.topics.get("t") ?? [])], [null, []]);
+  await file.close();
+  await world.verifyAfterRestart();
+  assert.equal((await names("/data")).includes("t"), false);
+});
 
 Deno.test("A topic that is restored in place gets no leaders while any broker still serves the former one", async () => {
   const { world, nodes, topic } = await withOffset();
