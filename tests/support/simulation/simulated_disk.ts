@@ -15,7 +15,7 @@
  * - **Time.** Asynchronous calls take a few turns of the event loop, and a sync takes many. Other calls run meanwhile.
  * - **Folders by handle.** As on NFS, a directory operation resolves its folders first and takes effect later, even if
  *   they were renamed in between.
- * - **Windows' rules.** A sync needs a handle that may write. With {@link SimulatedDisk.isWindows}, a folder cannot be
+ * - **Windows' rules.** A sync needs a handle that may write. With `isWindows`, a folder cannot be
  *   renamed or removed while a file below it is open, and a rename never replaces a folder.
  *
  * Only one host uses the volume, so caches never differ and handles are never stale.
@@ -54,6 +54,8 @@ export interface SimulatedDiskOptions {
   readonly journal?: unknown[];
   /** Longest time of a sync, in turns of the event loop. */
   readonly syncTurns?: number;
+  /** Whether the disk follows Windows' rules for folders from the start. */
+  readonly isWindows?: boolean;
   /** Can delay a call. It is awaited before each folder lookup, and before the call takes effect. */
   readonly delay?: (call: string) => Promise<void> | void;
 }
@@ -63,7 +65,7 @@ export class SimulatedDisk implements Disk {
   faults: FaultRates = NO_FAULTS;
   /** Writes fail with ENOSPC once the files' total size would exceed this. */
   capacityBytes = Infinity;
-  isWindows = false;
+  isWindows: boolean;
   /** Calls so far. */
   operations = 0;
   openHandles = 0;
@@ -80,8 +82,10 @@ export class SimulatedDisk implements Disk {
   #crashed = false;
 
   constructor(
-    { random, clock, volume = new Volume(), starts = 0, journal = [], syncTurns = 24, delay }: SimulatedDiskOptions,
+    options: SimulatedDiskOptions,
   ) {
+    const { random, clock, volume = new Volume(), starts = 0, journal = [], syncTurns = 24, delay } = options;
+    this.isWindows = options.isWindows ?? false;
     this.#random = random;
     this.#volume = volume;
     this.#clock = clock;
@@ -110,15 +114,15 @@ export class SimulatedDisk implements Disk {
   restart(): SimulatedDisk {
     this.#crashed = true;
     const random = this.#random.fork();
-    const disk = new SimulatedDisk({
+    return new SimulatedDisk({
       random,
       clock: this.#clock,
       volume: this.#volume.afterCrash(random),
       starts: this.#starts + 1,
       journal: this.#journal,
       syncTurns: this.#syncTurns,
+      isWindows: this.isWindows,
     });
-    return Object.assign(disk, { isWindows: this.isWindows });
   }
 
   /** Turns off all faults and the capacity limit. */
@@ -266,7 +270,9 @@ export class SimulatedDisk implements Disk {
     }
     const node = asFile(nodeAt(place, line), line);
     this.openHandles++;
-    return new SimulatedHandle(path, node, mode, this.#access);
+    const handle = new SimulatedHandle(path, node, mode, this.#access);
+    node.openedIn.set(handle, place!.folder);
+    return handle;
   }
 
   readonly #access: DiskAccess = {
@@ -350,8 +356,10 @@ function nodeAt(place: Place | null, line: LogLine): Node | null {
   return place.folder.current.get(place.name) ?? null;
 }
 
-function hasOpenFile(node: Node): boolean {
-  return node.kind === "file" ? node.openHandles > 0 : node.current.values().some(hasOpenFile);
+function hasOpenFile(folder: FolderNode): boolean {
+  return folder.current.values().some((node) =>
+    node.kind === "folder" ? hasOpenFile(node) : node.openedIn.values().some((opened) => opened === folder)
+  );
 }
 
 function asFile(node: Node | null, line: LogLine): FileNode {

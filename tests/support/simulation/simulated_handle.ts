@@ -67,7 +67,6 @@ export class SimulatedHandle implements FileHandle {
     private readonly disk: DiskAccess,
   ) {
     this.#failuresTold = node.failedSyncs;
-    node.openHandles++;
   }
 
   read(position: number, into: Uint8Array): Promise<number> {
@@ -137,7 +136,7 @@ export class SimulatedHandle implements FileHandle {
 
   close(): Promise<void> {
     return this.#closing ??= this.#last.then(() => {
-      this.node.openHandles--;
+      this.node.openedIn.delete(this);
       this.disk.released();
     });
   }

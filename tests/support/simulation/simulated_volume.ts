@@ -68,7 +68,8 @@ export class FileNode {
   modifiedMs = 0;
   /** Syncs that failed so far. */
   failedSyncs = 0;
-  openHandles = 0;
+  /** For each open handle, the folder of the link through which it was opened. Windows guards only that folder. */
+  readonly openedIn = new Map<object, FolderNode>();
   #current = new Content();
   #stable = new Content();
   #waiting: Change[] = [];

@@ -23,7 +23,7 @@ const DELETE_RETENTION_MS = 10_000;
 async function runHistory(seed: number): Promise<{ passes: number; removed: number }> {
   const random = new SeededRandom(seed);
   const clock = new SimulatedClock();
-  const disk = new SimulatedDisk({ random: random.fork(), clock });
+  const disk = new SimulatedDisk({ random: random.fork(), clock, isWindows: true });
   await disk.makeFolder(FOLDER);
   const config: LogConfig = {
     ...defaultLogConfig,

@@ -98,7 +98,7 @@ export class World {
     this.#flaws = flaws;
     this.#resources = this.#newResources();
     this.#hasTransactions = relaxedFlush(this.#config) === null;
-    this.disk = new SimulatedDisk({ random: random.fork(), clock: this.clock, journal: this.#events });
+    this.disk = new SimulatedDisk({ random: random.fork(), clock: this.clock, journal: this.#events, isWindows: true });
   }
 
   /** A world with an empty partition folder on its disk. */

@@ -204,3 +204,17 @@ Deno.test("The simulated disk is deterministic for a seed", async () => {
   };
   assert.deepEqual(await run(), await run());
 });
+
+Deno.test("Under Windows' rules, an open file keeps the folders above it in place, and a reader cannot sync", async () => {
+  const disk = new SimulatedDisk({ random: new SeededRandom(1), isWindows: true });
+  for (const folder of ["/a/b", "/linked", "/empty"]) await disk.makeFolder(folder);
+  await (await disk.open("/a/b/file", "create")).close();
+  await disk.link("/a/b/file", "/linked/file");
+  const reader = await disk.open("/a/b/file", "read");
+  const refused = [() => reader.sync(), () => disk.rename("/a", "/c"), () => disk.remove("/a", { recursive: true })];
+  for (const call of refused) await assert.rejects(call, { kind: "permission" });
+  await assert.rejects(disk.rename("/linked", "/empty"), { kind: "exists" });
+  await disk.rename("/linked", "/moved");
+  await reader.close();
+  await disk.rename("/a", "/c");
+});

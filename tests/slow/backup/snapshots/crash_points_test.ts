@@ -52,7 +52,7 @@ class World {
   #epoch = 2 ** 30;
 
   constructor(private readonly random: SeededRandom) {
-    this.disk = new SimulatedDisk({ random, clock: this.#clock, syncTurns: 2 });
+    this.disk = new SimulatedDisk({ random, clock: this.#clock, syncTurns: 2, isWindows: true });
   }
 
   /** Cuts the power, and starts a broker. */

@@ -390,7 +390,8 @@ export class TransactionCluster implements Servers {
 
   #newDisk(): SimulatedDisk {
     const random = this.random.fork();
-    return new SimulatedDisk({ random, clock: this.clock, volume: this.#volume, starts: this.#starts++, syncTurns: 8 });
+    const options = { random, clock: this.clock, volume: this.#volume, starts: this.#starts++, syncTurns: 8 };
+    return new SimulatedDisk({ ...options, isWindows: true });
   }
 
   #clusterOf(nodeId: number): Cluster {
