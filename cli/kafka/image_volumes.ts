@@ -78,7 +78,7 @@ async function mountedFolders(machine: Machine): Promise<string[]> {
 
 /** Returns the device of a folder, or of the folder in which it would be created. */
 async function deviceAbove(machine: Machine, path: string): Promise<number | null> {
-  return await machine.deviceOf(path) ?? (path === "/" ? null : await deviceAbove(machine, parentOf(path)));
+  return await machine.deviceOf(path) ?? (path === parentOf(path) ? null : await deviceAbove(machine, parentOf(path)));
 }
 
 function parentOf(path: string): string {

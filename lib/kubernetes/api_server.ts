@@ -2,6 +2,7 @@
  * Loads the API server's address, CA and client credentials from a kubeconfig or the pod's service account, using
  * `@kubernetes/client-node`. The library is large, so only this file imports it, and only its config loader.
  */
+import { delimiter } from "node:path";
 import type { RequestOptions } from "node:https";
 import { KubeConfig } from "@kubernetes/client-node";
 import { KubeError } from "./api.ts";
@@ -82,7 +83,8 @@ function podNamespace(): string {
  * Returns whether a kubeconfig exists. Without one, the library would fall back to an unrelated server on localhost.
  */
 function hasKubeconfig(): boolean {
-  const paths = (Deno.env.get("KUBECONFIG") ?? `${Deno.env.get("HOME") ?? ""}/.kube/config`).split(":");
+  const home = Deno.env.get("HOME") ?? Deno.env.get("USERPROFILE") ?? "";
+  const paths = (Deno.env.get("KUBECONFIG") ?? `${home}/.kube/config`).split(delimiter);
   return paths.some((path) => {
     try {
       return path !== "" && Deno.statSync(path).isFile;

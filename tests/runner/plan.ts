@@ -11,6 +11,7 @@ const ESSENTIAL_NFS = "tests/labs/nfs/essentials_test.ts";
 
 /** Quick files that are long, use hooks such as `beforeAll`, or measure or change their whole process. */
 export const UNBATCHED = [
+  "tests/quick/cli/first_day_test.ts",
   "tests/quick/cluster/kafkajs_test.ts",
   "tests/quick/volume/disk/contract_test.ts",
   "tests/quick/wire/quotas_test.ts",
@@ -35,9 +36,10 @@ export const LONG_USE = "tests/slow/limits/long_use_test.ts";
 
 /**
  * The first two labs simulate whole machines, which would miss their deadlines if other tests took the CPU. The third may
- * bundle with the Deno in `DENO`, and up to Deno 2.9.4 the bundler can deadlock on a busy machine.
+ * bundle with the Deno in `DENO`, and up to Deno 2.9.4 the bundler can deadlock on a busy machine. The fourth
+ * runs the whole quick suite.
  */
-const RUN_ALONE = ["tests/labs/nfs", "tests/labs/nodes", "tests/labs/containers"];
+const RUN_ALONE = ["tests/labs/nfs", "tests/labs/nodes", "tests/labs/containers", "tests/labs/windows"];
 
 /** About three times as long as the longest job takes on two busy cores. */
 const LIMIT_MINUTES = 15;

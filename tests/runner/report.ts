@@ -30,7 +30,7 @@ export function summaryOf(results: readonly Result[], elapsedSeconds: number): s
     section(`Suites, which ran side by side in ${elapsedSeconds.toFixed(0)} s`, longestFirst(suites)),
     section("Slowest tests", longestFirst(tests).slice(0, SLOWEST_TESTS)),
     section("Skipped tests", skipped.sort()),
-    section("To run the skipped tests, install what is missing", [...missing].sort()),
+    section("What the skipped tests need", [...missing].sort()),
     section("Failures", results.flatMap(({ failures }) => failures).map((failure) => `\n${failure}`)),
     countsOf(results),
   ].join("");

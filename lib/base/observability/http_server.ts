@@ -168,7 +168,11 @@ class LimitedServer implements HttpServer {
     const { clock, maxWaitMs, tls, answer, onError } = this.options;
     const clients = this.#clients;
     const host = hostIn(socket.remoteAddr);
-    socket.setNoDelay(true);
+    try {
+      socket.setNoDelay(true);
+    } catch {
+      // macOS and Windows refuse options once the client has disconnected. The first read detects that too.
+    }
     const connection = new HttpConnection(socket, {
       clientHost: host,
       tls,

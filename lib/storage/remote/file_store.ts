@@ -1,6 +1,6 @@
 /** An object store in a folder, for `file://` URLs. Only the owner may read the files: backups hold password hashes. */
 
-import { fileURLToPath } from "node:url";
+import { folderOfUrl } from "../../config/backup_settings.ts";
 import { folderOf, replaceFiles } from "../../volume/disk/atomic_replace.ts";
 import { readAt } from "../../volume/disk/copy_file.ts";
 import { type Disk, DiskError, ignoreNotFound } from "../../volume/disk/disk.ts";
@@ -10,7 +10,7 @@ import { type ByteRange, type Deadline, type ObjectStore, StoreError, withDeadli
 
 /** The folder is created with the first object, but never its parent: a missing parent means an unmounted volume. */
 export function fileStore(url: string, disk: Disk, deadline: Deadline): ObjectStore {
-  const root = fileURLToPath(url).replaceAll("\\", "/");
+  const root = folderOfUrl(url);
   const request = <T>(key: string, run: (path: string) => Promise<T>) =>
     withDeadline(deadline, `${url}/${key}`, () => run(`${root}/${key}`));
   const durableFolders = new Set<string>();

@@ -72,7 +72,7 @@ export async function writeSynced(disk: Disk, path: string, { bytes, isPrivate }
 
 /** Returns the folder that contains `path`. */
 export function folderOf(path: string): string {
-  const slash = path.lastIndexOf("/");
+  const slash = Math.max(path.lastIndexOf("/"), Deno.build.os === "windows" ? path.lastIndexOf("\\") : -1);
   return slash < 0 ? "." : path.slice(0, slash) || "/";
 }
 

@@ -18,7 +18,7 @@ import { statfs } from "node:fs/promises";
 import { basename, dirname } from "node:path";
 import { Mutex } from "../../base/async/mutex.ts";
 import { retry } from "../../base/async/retry.ts";
-import { systemClock } from "../../base/clock.ts";
+import { keepAlive, systemClock } from "../../base/clock.ts";
 import { AssertionError } from "../../base/errors.ts";
 import { stopOnFailure } from "../../base/lifecycle.ts";
 import { isTemporaryName } from "../../partition_state.ts";
@@ -272,8 +272,8 @@ export const realDisk: Disk = {
   },
 
   async syncFolder(path: string, hints: SyncHints = {}): Promise<void> {
-    // Windows cannot open a folder as a file.
-    if (IS_WINDOWS) return;
+    // Windows cannot sync a folder. Callers still rely on the error for a missing one.
+    if (IS_WINDOWS) return void await realDisk.stat(path);
     try {
       // NFS needs no fsync, as its server makes creates, renames and removals durable before it replies. If all file
       // systems are local, skip `lookUp`: the change being synced has just put the path into the kernel's cache.
@@ -340,17 +340,16 @@ async function removeIfListedEmpty(path: string, error: unknown): Promise<void> 
  */
 function renameOnWindows(from: string, to: string): Promise<void> {
   const rename = () =>
-    Deno.rename(from, to).catch(async (error) => {
+    Deno.rename(from, to).catch(async (cause) => {
+      if (!(cause instanceof Deno.errors.PermissionDenied || systemCodeOf(cause) === "EBUSY")) throw cause;
       const isOntoFolder = (await Deno.stat(to).catch(() => null))?.isDirectory;
-      throw isOntoFolder && error instanceof Deno.errors.PermissionDenied
-        ? new DiskError("exists", "rename", to)
-        : error;
+      throw new DiskError(isOntoFolder ? "not-empty" : "permission", "rename", from, { cause });
     });
-  return retry(systemClock, rename, {
+  return keepAlive(retry(systemClock, rename, {
     backoff: { minMs: 1, maxMs: 50 },
     timeoutMs: 1000,
-    isRetriable: (error) => error instanceof Deno.errors.PermissionDenied,
-  });
+    isRetriable: (error) => error instanceof DiskError && error.kind === "permission",
+  }));
 }
 
 /**

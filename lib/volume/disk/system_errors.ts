@@ -1,5 +1,6 @@
 /** Converts OS errors to {@link DiskError}: by errno name if Deno provides one, else by the number in the message. */
 
+import { constants } from "node:os";
 import { DiskError, type DiskErrorKind } from "./disk.ts";
 
 const KINDS: Readonly<Record<string, DiskErrorKind>> = {
@@ -19,26 +20,12 @@ const KINDS: Readonly<Record<string, DiskErrorKind>> = {
   EMFILE: "no-descriptor",
 };
 
-/** Linux errno values for which Deno may provide no name. */
-const NAMES: Readonly<Record<string, string>> = {
-  "1": "EPERM",
-  "2": "ENOENT",
-  "5": "EIO",
-  "9": "EBADF",
-  "13": "EACCES",
-  "17": "EEXIST",
-  "20": "ENOTDIR",
-  "22": "EINVAL",
-  "24": "EMFILE",
-  "27": "EFBIG",
-  "28": "ENOSPC",
-  "30": "EROFS",
-  "39": "ENOTEMPTY",
-  "95": "EOPNOTSUPP",
-  "116": "ESTALE",
-  "121": "EREMOTEIO",
-  "122": "EDQUOT",
-};
+/** This system's errno names by number, for errors to which Deno gives no name. Windows' numbers are no errno values. */
+const NAMES = new Map(
+  Deno.build.os === "windows"
+    ? []
+    : Object.entries({ ...constants.errno, EREMOTEIO: 121 }).map(([name, number]) => [number, name]),
+);
 
 /** Since 6.19, Linux asks for directory delegations. Older versions of NFS-Ganesha reject that request as illegal. */
 const REMOTE_IO = "Remote I/O error; if the server is NFS-Ganesha, upgrade it, or set the kernel parameter " +
@@ -49,7 +36,7 @@ export function systemCodeOf(error: unknown): string | null {
   if (!(error instanceof Error)) return null;
   if ("code" in error && typeof error.code === "string") return error.code;
   const number = /\(os error (\d+)\)/.exec(error.message)?.[1];
-  return number === undefined ? null : NAMES[number] ?? `os error ${number}`;
+  return number === undefined ? null : NAMES.get(Number(number)) ?? `os error ${number}`;
 }
 
 /** Wraps the error of a file operation in a {@link DiskError}. */

@@ -9,6 +9,7 @@ import { summaryOf } from "../../runner/report.ts";
 import { outcomeOf } from "../../runner/test_output.ts";
 import { importsOf, readSource, sourceFiles } from "../../support/source/source_files.ts";
 import { temporaryFile, temporaryFolder } from "../../support/volumes/temporary_folder.ts";
+import { needsLinux } from "../../support/processes/programs.ts";
 
 const suite = `
   Deno.test("passes", () => {});
@@ -71,7 +72,7 @@ Deno.test("A job that reaches its time limit fails, and names the running test a
 
 Deno.test(
   "A job ends although its test leaves a stopped process behind",
-  { ignore: Deno.build.os !== "linux" },
+  { ignore: needsLinux("finding the processes of a job") },
   async () => {
     const { passed, failed } = await runSource(`Deno.test("leaves a process", () => {
     new Deno.Command("sh", { args: ["-c", "sleep 1000 & kill -STOP $!"], stdout: "inherit", stderr: "inherit" }).outputSync();

@@ -13,6 +13,7 @@ import { defaultLogConfig } from "../../../lib/storage/log/log_config.ts";
 import { createResources } from "../../../lib/storage/log/resources.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { openBelow } from "../../support/processes/open_descriptors.ts";
+import { needsLinux } from "../../support/processes/programs.ts";
 import { append, batchOf, batchOfBytes, consume, failing, offsetsOf, produce, read, storageTest } from "./support.ts";
 
 storageTest("A log assigns offsets and epoch itself, whatever the producer wrote", async (bench) => {
@@ -385,7 +386,7 @@ storageTest("The process holds no descriptor of a partition that it relinquished
     await log[ending]();
     assert.deepEqual(open(), []);
   }
-});
+}, { ignore: needsLinux("/proc") });
 
 storageTest("An append gets NOT_LEADER_OR_FOLLOWER after the partition's folder was removed", async (bench) => {
   const log = await bench.takeOver(1);
@@ -405,7 +406,7 @@ storageTest("An append gets NOT_LEADER_OR_FOLLOWER after the partition's folder 
   } finally {
     Deno.renameSync(aside, bench.folder);
   }
-});
+}, { ignore: needsLinux("renaming a folder with an open file") });
 
 storageTest("An append fails with KAFKA_STORAGE_ERROR after the active segment's file was removed", async (bench) => {
   const log = await bench.takeOver(1);

@@ -238,8 +238,8 @@ export class Bench {
 }
 
 /** A test with a partition's folder of its own, removed afterwards. */
-export function storageTest(name: string, test: (bench: Bench) => Promise<void>): void {
-  Deno.test(name, async () => {
+export function storageTest(name: string, test: (bench: Bench) => Promise<void>, { ignore = false } = {}): void {
+  Deno.test(name, { ignore }, async () => {
     using folder = temporaryFolder();
     const bench = new Bench(folder.path);
     await test(bench);

@@ -188,7 +188,7 @@ securedTest("The Rust implementation's acls.json is enforced, and an unreadable 
     operations: ["Future"],
     permission: "Allow",
   }]);
-  assert.equal((await Deno.stat(path)).mode! & 0o777, 0o600);
+  if (Deno.build.os !== "windows") assert.equal((await Deno.stat(path)).mode! & 0o777, 0o600);
   for (const text of ["{", fileWith("Deny")]) {
     await wire.restart(async () => {
       for (const file of [path, `${path}.copy`]) await Deno.writeTextFile(file, text);

@@ -9,6 +9,7 @@ import { assertRefused } from "../../support/backup/support.ts";
 import { batchOf, WireBroker } from "../../support/brokers/wire_broker.ts";
 import { LooseClient } from "../../support/clients/loose_client.ts";
 import { intercept } from "../../support/volumes/intercept.ts";
+import { needsLinux } from "../../support/processes/programs.ts";
 
 /** Returns the path that Windows would open. */
 function asStored(path: string): string {
@@ -66,7 +67,7 @@ Deno.test("On a case-insensitive volume, a topic name that differs only in case 
 
 Deno.test(
   "On a case-sensitive volume, topics may differ only in case or a final dot",
-  { ignore: Deno.build.os !== "linux" },
+  { ignore: needsLinux("a case-sensitive volume") },
   async () => {
     await using wire = await WireBroker.start();
     for (const name of ["orders", "Orders", "__CLUSTER", "meta.properties", "orders.", "con"]) {

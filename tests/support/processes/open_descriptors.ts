@@ -3,8 +3,9 @@
  * reading `/proc`.
  */
 
-/** Paths that this process has open below `folder` (an absolute path). Linux only. */
+/** Paths that this process has open below `folder` (an absolute path). Only Linux shows any. */
 export function openBelow(folder: string): string[] {
+  if (Deno.build.os !== "linux") return [];
   const { stdout, success } = new Deno.Command("find", {
     args: [`/proc/${Deno.pid}/fd`, "-type", "l", "-printf", "%l\\n"],
     stderr: "null",

@@ -10,6 +10,12 @@ export function succeeds(command: string, ...args: string[]): boolean {
   }
 }
 
+/** Returns whether this system is not Linux, and if so reports why tests are skipped. */
+export function needsLinux(forWhat: string): boolean {
+  if (Deno.build.os !== "linux") console.error(`tests: IGNORED: Linux is needed for ${forWhat}`);
+  return Deno.build.os !== "linux";
+}
+
 /** Returns `isThere`. If it is false, reports that tests are skipped, or throws if skipping is not allowed. */
 export function isAvailable(what: string, isThere: boolean): boolean {
   if (isThere) return true;

@@ -207,9 +207,8 @@ export class SimulatedDisk implements Disk {
       const node = nodeAt(source, line);
       const target = nodeAt(place, line);
       if (node === null) throw fail(line, "not-found");
-      if (this.isWindows && target?.kind === "folder") throw fail(line, "exists");
       this.#refuseIfInUse(node, line);
-      if (target?.kind === "folder" && target.current.size > 0) throw fail(line, "not-empty");
+      if (target?.kind === "folder" && (target.current.size > 0 || this.isWindows)) throw fail(line, "not-empty");
       if (target !== null && target.kind !== node.kind) throw fail(line, "io");
       this.#changeNames(line, () => this.#volume.rename(source!, place!));
     });

@@ -8,7 +8,8 @@ folderTest("The fsync, append and file-names checks pass on a local folder", asy
   for (const check of [syncCheck, appendCheck, namesCheck]) {
     await Deno.mkdir(`${folder}/${check.name}`);
     const { verdict, finding } = await runOne(check, `${folder}/${check.name}`, realDisk);
-    assert.equal(verdict, "pass", finding);
+    const mayIgnoreCase = check === namesCheck && Deno.build.os !== "linux";
+    assert.match(verdict, mayIgnoreCase ? /pass|warn/ : /pass/, finding);
   }
 });
 

@@ -10,7 +10,8 @@ folderTest("check-volume passes a local folder, and leaves its contents unchange
   await Deno.writeTextFile(`${folder}/mine`, "x");
   const begun: string[] = [];
   const report = await checkAll(folder, { onBegin: (name) => begun.push(name) });
-  const notPassed = report.checks.filter((one) => one.verdict !== "pass" && one.name !== "free-space");
+  const mayWarn = Deno.build.os === "linux" ? ["free-space"] : ["free-space", "file-names"];
+  const notPassed = report.checks.filter((one) => one.verdict !== "pass" && !mayWarn.includes(one.name));
   assert.deepEqual(notPassed, []);
   assert.deepEqual([report.usable, report.twoMounts, report.leftover], [true, false, null]);
   assert.match(report.verdict, /^this volume can be used; .*sharing it between machines was not tested/);

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { needsLinux } from "../../../support/processes/programs.ts";
 
 const program = `
   import { systemClock } from "${import.meta.resolve("../../../../lib/base/clock.ts")}";
@@ -18,7 +19,7 @@ const program = `
 
 Deno.test(
   "A DiskThread call fails without free file descriptors, and succeeds once there are some",
-  { ignore: Deno.build.os === "windows" },
+  { ignore: needsLinux("a limit of open files") },
   async () => {
     const args = ["-c", 'ulimit -n 256 && exec "$0" eval "$1"', Deno.execPath(), program];
     const { stdout } = await new Deno.Command("sh", { args, stderr: "inherit" }).output();

@@ -6,6 +6,7 @@ import net from "node:net";
 import { systemClock } from "../../../../lib/base/clock.ts";
 import { serveHttp } from "../../../../lib/base/observability/http_server.ts";
 import { until } from "../../../support/processes/broker_process.ts";
+import { needsLinux } from "../../../support/processes/programs.ts";
 
 const LIMIT = 8;
 const MAX_WAIT_MS = 5000;
@@ -151,9 +152,8 @@ const attacks = {
   "pipeline their requests": get("/held").repeat(100),
 };
 for (const [what, sent] of Object.entries(attacks)) {
-  // Only Linux has further loopback addresses by default.
   Deno.test(`HTTP clients that ${what} block no health probe, and evict no other address`, {
-    ignore: Deno.build.os !== "linux",
+    ignore: needsLinux("further loopback addresses"),
   }, async () => {
     await using port = new Port();
     const neighbour = await port.connect(get("/"), "127.0.0.2");

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { nextTurn } from "../../../../lib/base/clock.ts";
+import { nextSocketPoll, nextTurn } from "../../../../lib/base/clock.ts";
 import {
   Connection,
   LAST_REPLIES_MS,
@@ -546,6 +546,8 @@ Deno.test("Connection.finish starts no new request, and closes after the pending
   await until(() => broker.handled.length === 2, "both requests");
   connection.finish(1000);
   await client.sendBytes(heartbeatFrame(3));
+  // The third request must have reached the connection, or the test would prove nothing.
+  await nextSocketPoll();
   replies.resolve(1);
   replies.resolve(2);
   assert.deepEqual(await receiveBeats(client, 2), [1, 2]);

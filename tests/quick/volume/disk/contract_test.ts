@@ -8,6 +8,7 @@ import { fillRandom } from "../../../../lib/volume/disk/machine.ts";
 import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
 import { GuardedDisk } from "../../../../lib/volume/isolation/guarded_disk.ts";
 import { openBelow } from "../../../support/processes/open_descriptors.ts";
+import { needsLinux } from "../../../support/processes/programs.ts";
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
@@ -51,8 +52,10 @@ function registered(make: () => Promise<DiskUnderTest>): () => Promise<DiskUnder
   };
 }
 
-testDisk("Real disk", real);
-testDisk("Guarded disk on a worker", guardedThread);
+const counted = needsLinux("counting the descriptors of the real disk") ? registered : (make: typeof real) => make;
+
+testDisk("Real disk", counted(real));
+testDisk("Guarded disk on a worker", counted(guardedThread));
 testDisk("Simulated disk", simulated);
 testDisk("Registry over the real disk", registered(real));
 testDisk("Registry over the simulated disk", registered(simulated));

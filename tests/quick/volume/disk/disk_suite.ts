@@ -158,9 +158,9 @@ const cases: Readonly<Record<string, Case>> = {
 
   "a folder lists its names in order": async ({ disk, folder }) => {
     await disk.makeFolder(`${folder}/b`);
-    for (const name of ["c", "a", "B"]) await write(disk, `${folder}/${name}`, "");
+    for (const name of ["c", "a", "D"]) await write(disk, `${folder}/${name}`, "");
     assert.deepEqual(await disk.list(folder), [
-      { name: "B", isFile: true, isFolder: false },
+      { name: "D", isFile: true, isFolder: false },
       { name: "a", isFile: true, isFolder: false },
       { name: "b", isFile: false, isFolder: true },
       { name: "c", isFile: true, isFolder: false },

@@ -3,38 +3,51 @@ import { fileURLToPath } from "node:url";
 import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
 import { openBelow } from "../../../support/processes/open_descriptors.ts";
+import { needsLinux } from "../../../support/processes/programs.ts";
 import { withFolder } from "../../../support/volumes/temporary_folder.ts";
 import { openEmpty } from "./disk_suite.ts";
 
-Deno.test("A full device fails with no-space, and the handle can still be closed", () => {
-  // Deno lets a process touch devices with all rights only; the test itself runs with fewer.
-  const script = fileURLToPath(new URL("../../../support/volumes/full_device.ts", import.meta.url));
-  const { stdout } = new Deno.Command(Deno.execPath(), { args: ["run", "--allow-all", "--no-check", script] })
-    .outputSync();
-  assert.equal(new TextDecoder().decode(stdout), "no-space, 0 open\n");
-});
+Deno.test(
+  "A full device fails with no-space, and the handle can still be closed",
+  { ignore: needsLinux("/dev/full") },
+  () => {
+    // Deno lets a process touch devices with all rights only; the test itself runs with fewer.
+    const script = fileURLToPath(new URL("../../../support/volumes/full_device.ts", import.meta.url));
+    const { stdout } = new Deno.Command(Deno.execPath(), { args: ["run", "--allow-all", "--no-check", script] })
+      .outputSync();
+    assert.equal(new TextDecoder().decode(stdout), "no-space, 0 open\n");
+  },
+);
 
-Deno.test("Opens that fail leave no descriptor and no handle behind", () =>
-  withFolder(async (folder) => {
-    await Deno.writeTextFile(`${folder}/a`, "x");
-    for (let i = 0; i < 10; i++) {
-      await assert.rejects(realDisk.open(`${folder}/a`, "create"), DiskError);
-      await assert.rejects(realDisk.open(`${folder}/none`, "write"), DiskError);
-      await assert.rejects(realDisk.open(folder, "write"), DiskError);
-      await assert.rejects(realDisk.syncFolder(`${folder}/none`), DiskError);
-    }
-    assert.deepEqual(openBelow(folder), []);
-  }));
+Deno.test(
+  "Opens that fail leave no descriptor and no handle behind",
+  { ignore: needsLinux("/proc") },
+  () =>
+    withFolder(async (folder) => {
+      await Deno.writeTextFile(`${folder}/a`, "x");
+      for (let i = 0; i < 10; i++) {
+        await assert.rejects(realDisk.open(`${folder}/a`, "create"), DiskError);
+        await assert.rejects(realDisk.open(`${folder}/none`, "write"), DiskError);
+        await assert.rejects(realDisk.open(folder, "write"), DiskError);
+        await assert.rejects(realDisk.syncFolder(`${folder}/none`), DiskError);
+      }
+      assert.deepEqual(openBelow(folder), []);
+    }),
+);
 
-Deno.test("Closing a handle releases its file descriptor", () =>
-  withFolder(async (folder) => {
-    const handle = await realDisk.open(`${folder}/a`, "create");
-    assert.deepEqual(openBelow(folder), [`${folder}/a`]);
-    await handle.close();
-    assert.deepEqual(openBelow(folder), []);
-    await realDisk.syncFolder(folder);
-    assert.deepEqual(openBelow(folder), []);
-  }));
+Deno.test(
+  "Closing a handle releases its file descriptor",
+  { ignore: needsLinux("/proc") },
+  () =>
+    withFolder(async (folder) => {
+      const handle = await realDisk.open(`${folder}/a`, "create");
+      assert.deepEqual(openBelow(folder), [`${folder}/a`]);
+      await handle.close();
+      assert.deepEqual(openBelow(folder), []);
+      await realDisk.syncFolder(folder);
+      assert.deepEqual(openBelow(folder), []);
+    }),
+);
 
 Deno.test("A sync in progress succeeds although its handle is closed meanwhile", () =>
   withFolder(async (folder) => {
@@ -72,17 +85,21 @@ Deno.test("A failed operation does not shift the file position of later ones", (
     await handle.close();
   }));
 
-Deno.test("Symbolic links are listed with the type of their target", () =>
-  withFolder(async (folder) => {
-    await Deno.mkdir(`${folder}/real`);
-    await Deno.symlink(`${folder}/real`, `${folder}/link`);
-    await Deno.symlink(`${folder}/none`, `${folder}/nowhere`);
-    assert.deepEqual(await realDisk.list(folder), [
-      { name: "link", isFile: false, isFolder: true },
-      { name: "nowhere", isFile: false, isFolder: false },
-      { name: "real", isFile: false, isFolder: true },
-    ]);
-  }));
+Deno.test(
+  "Symbolic links are listed with the type of their target",
+  { ignore: needsLinux("symbolic links") },
+  () =>
+    withFolder(async (folder) => {
+      await Deno.mkdir(`${folder}/real`);
+      await Deno.symlink(`${folder}/real`, `${folder}/link`);
+      await Deno.symlink(`${folder}/none`, `${folder}/nowhere`);
+      assert.deepEqual(await realDisk.list(folder), [
+        { name: "link", isFile: false, isFolder: true },
+        { name: "nowhere", isFile: false, isFolder: false },
+        { name: "real", isFile: false, isFolder: true },
+      ]);
+    }),
+);
 
 Deno.test("writerId is valid in file names", () => {
   assert.match(realDisk.writerId, /^[0-9a-z]{8,}$/);

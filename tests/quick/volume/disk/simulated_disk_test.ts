@@ -213,7 +213,7 @@ Deno.test("Under Windows' rules, an open file keeps the folders above it in plac
   const reader = await disk.open("/a/b/file", "read");
   const refused = [() => reader.sync(), () => disk.rename("/a", "/c"), () => disk.remove("/a", { recursive: true })];
   for (const call of refused) await assert.rejects(call, { kind: "permission" });
-  await assert.rejects(disk.rename("/linked", "/empty"), { kind: "exists" });
+  await assert.rejects(disk.rename("/linked", "/empty"), { kind: "not-empty" });
   await disk.rename("/linked", "/moved");
   await reader.close();
   await disk.rename("/a", "/c");

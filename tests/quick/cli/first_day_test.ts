@@ -4,10 +4,10 @@ import assert from "node:assert/strict";
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import kafkajs from "kafkajs";
-import { denoArguments } from "../../deploy/build/deno_flags.ts";
-import { clusterTest } from "../support/brokers/cluster_case.ts";
-import type { TestCluster } from "../support/brokers/cluster_load.ts";
-import { until } from "../support/processes/broker_process.ts";
+import { denoArguments } from "../../../deploy/build/deno_flags.ts";
+import { clusterTest } from "../../support/brokers/cluster_case.ts";
+import type { TestCluster } from "../../support/brokers/cluster_load.ts";
+import { until } from "../../support/processes/broker_process.ts";
 
 const settings = {
   "group.initial.rebalance.delay.ms": "0",
