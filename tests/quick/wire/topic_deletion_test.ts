@@ -6,8 +6,8 @@ import { createLogger } from "../../../lib/base/observability/logger.ts";
 import { buildBatch } from "../../../lib/protocol/records/record.ts";
 import { batchOf, withWireBroker } from "../../support/brokers/wire_broker.ts";
 import { until } from "../../support/processes/broker_process.ts";
-import { HookedDisk } from "../storage/support.ts";
 import { SimulatedClock } from "../../support/simulation/simulated_clock.ts";
+import { HookedDisk } from "../storage/support.ts";
 
 /** Not leader: the topic of that name is there again, and its leader has not heard of it yet. */
 const expected: readonly ErrorCode[] = [

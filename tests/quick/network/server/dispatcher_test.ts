@@ -132,13 +132,12 @@ Deno.test("An unsupported version closes the connection and is logged with its A
 });
 
 Deno.test("A request header truncated at any byte closes the connection", () => {
-  const { handle, logged } = setUp();
   const whole = frameOf(heartbeatRequest, 4, heartbeat("1"), "client");
   for (let bytes = 0; bytes < 17; bytes++) {
+    const { handle, logged } = setUp();
     assert.equal(handle(whole.subarray(0, bytes)), null, `${bytes} bytes`);
-    assert.equal(logged.pop()?.message, "connection closed: malformed request header");
+    assert.deepEqual(logged.map(({ message }) => message), ["connection closed: malformed request header"]);
   }
-  assert.deepEqual(logged, []);
 });
 
 Deno.test("Bytes after a complete request body are ignored, as librdkafka's Metadata requests require", () => {
