@@ -97,6 +97,7 @@ export class CleanerThread implements CleaningExecutor {
         if (lent !== this.#disk) throw new CleaningInterrupted("the compaction pass was interrupted");
         return await this.#call(method, parameters, check) as T;
       } finally {
+        if (!this.#thread.isRunning) lent.port.close();
         if (lent !== this.#disk || !this.#thread.isRunning) await lent.close();
       }
     };

@@ -173,3 +173,29 @@ storageTest("A compaction pass that resumes after a hang does not use a later pa
     for (const one of [log, other]) await one.relinquish();
   });
 });
+
+storageTest(
+  "A pass whose read hangs leaves the cleaner thread to the next, and closes its files later",
+  async (bench) => {
+    Deno.mkdirSync(bench.path("other"));
+    await withThread(async (clean) => {
+      const log = await bench.takeOver(1, compacting);
+      const other = await new Bench(bench.path("other")).takeOver(1, compacting);
+      for (const one of [log, other]) await put(one, "abababab");
+      const hangs = Promise.withResolvers<void>();
+      const wakes = Promise.withResolvers<void>();
+      bench.hooked.hook = (operation, path) =>
+        operation === "read" && path.endsWith(".log") ? (hangs.resolve(), wakes.promise) : undefined;
+      const outcome = clean(log);
+      await hangs.promise;
+      assert.equal((await clean(other)).kind, "cleaned");
+      wakes.resolve();
+      assert.deepEqual([(await outcome).kind, temporaryFiles(bench), (await clean(log)).kind], [
+        "interrupted",
+        [],
+        "cleaned",
+      ]);
+      for (const one of [log, other]) await one.relinquish();
+    });
+  },
+);
