@@ -113,13 +113,18 @@ const TIMER_SLACK_MS = 2;
 /** The pending ticks of each clock, by monotonic ms. */
 const ticks = new WeakMap<Clock, Map<number, { readonly timer: Timer; readonly waiting: Set<() => void> }>>();
 
+/** Returns the next multiple of `intervalMs`, in monotonic ms. */
+export function nextTickMs(clock: Clock, intervalMs: number): number {
+  return (Math.floor((clock.monotonicMs() + TIMER_SLACK_MS) / intervalMs) + 1) * intervalMs;
+}
+
 /**
  * Calls `fire` at the next multiple of `intervalMs`. All that wait for the same moment share one timer, since a wake-up
  * costs an idle process more than a poll.
  */
 export function atNextTick(clock: Clock, intervalMs: number, fire: () => void): Timer {
   const nowMs = clock.monotonicMs();
-  const dueMs = (Math.floor((nowMs + TIMER_SLACK_MS) / intervalMs) + 1) * intervalMs;
+  const dueMs = nextTickMs(clock, intervalMs);
   const coming = ticks.get(clock) ?? ticks.set(clock, new Map()).get(clock)!;
   const tick = coming.get(dueMs) ?? {
     waiting: new Set(),

@@ -25,11 +25,17 @@ export function textOfFailure(error: unknown): string {
   return error instanceof Error ? error.stack ?? error.message : String(error);
 }
 
-/** Returns a function that collects messages, and posts those of one event loop turn together. Each post wakes a thread. */
-function batchingSender<T>(post: (messages: T[]) => void): (message: T) => void {
+/**
+ * Returns a function that collects messages, and posts those of one event loop turn together. Each post wakes a thread.
+ * An urgent message is posted at once, behind those that were collected.
+ */
+function batchingSender<T>(post: (messages: T[]) => void): (message: T, isUrgent?: boolean) => void {
   const waiting: T[] = [];
-  return (message) => {
-    if (waiting.push(message) === 1) void nextTurn().then(() => post(waiting.splice(0)));
+  const flush = () => waiting.length > 0 && post(waiting.splice(0));
+  return (message, isUrgent) => {
+    waiting.push(message);
+    if (isUrgent) flush();
+    else if (waiting.length === 1) void nextTurn().then(flush);
   };
 }
 
@@ -59,7 +65,7 @@ export class Thread<Message, Failure> {
   #queued: Message[] | null = null;
   readonly #calls = new Map<number, Call>();
   #lastId = 0;
-  #post: (message: Message) => void = () => {};
+  #post: (message: Message, isUrgent?: boolean) => void = () => {};
 
   constructor(options: ThreadOptions<Failure>) {
     this.#options = options;
@@ -70,20 +76,21 @@ export class Thread<Message, Failure> {
   }
 
   /** Sends a message that has no response. @throws {DiskError} if too few descriptors are free to start the thread */
-  send(message: Message): void {
+  send(message: Message, isUrgent = false): void {
     this.#worker ??= this.#start();
-    if (this.#queued === null) this.#post(message);
+    if (this.#queued === null) this.#post(message, isUrgent);
     else this.#queued.push(message);
   }
 
   /**
    * Sends the message that `withId` builds for a new id, and resolves to the result.
+   * @param isUrgent whether to post the message at once, and not with the batch of this turn
    * @throws {Error} if the call fails or the thread ends first
    */
-  call(withId: (id: number) => Message): Promise<unknown> {
+  call(withId: (id: number) => Message, isUrgent = false): Promise<unknown> {
     const id = ++this.#lastId;
     return new Promise((resolve, reject) => {
-      this.send(withId(id));
+      this.send(withId(id), isUrgent);
       this.#calls.set(id, { resolve, reject });
     });
   }

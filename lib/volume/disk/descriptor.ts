@@ -16,7 +16,7 @@ export interface Descriptor {
 
 export class FsFileDescriptor implements Descriptor {
   /** @param writesInline whether writes go to the page cache from the calling thread */
-  constructor(private readonly file: Deno.FsFile, private readonly writesInline: boolean) {}
+  constructor(protected readonly file: Deno.FsFile, private readonly writesInline: boolean) {}
 
   read(position: number, into: Uint8Array): Promise<number | null> {
     this.file.seekSync(position, Deno.SeekMode.Start);

@@ -4,10 +4,15 @@
  * A disk thread runs `real_disk.ts`. Deno gives each such thread its own pool of I/O threads, so many calls are in
  * flight together. But Deno makes a few system calls, such as close(2), on the disk thread itself, and those can block
  * it. The calls that a blocked thread has not begun then fail with {@link WithdrawnError}, and can be run elsewhere.
+ *
+ * A reply waits for a turn of the caller's event loop, and those turns are long in an overload. So an overloaded caller
+ * blocks for the calls to the thread of the leases, but only briefly. A renewal then takes one turn.
  */
 
+import { collect, type Mailbox, newMailbox } from "../../base/async/mailbox.ts";
 import { Thread } from "../../base/async/thread.ts";
 import { type Clock, repeat, type Timer } from "../../base/clock.ts";
+import type { Overload } from "../../base/overload.ts";
 import {
   type Disk,
   DiskError,
@@ -23,6 +28,8 @@ import { asDiskError } from "./system_errors.ts";
 
 /** A thread is blocked if it begins none of its waiting calls between two checks. */
 const CHECK_INTERVAL_MS = 500;
+/** The longest time that an overloaded caller blocks for one call. A slower call is awaited as usual. */
+const MAX_BLOCK_MS = 500;
 /** Reads and writes pass through shared buffers of this size. */
 const BUFFER_BYTES = 1 << 20;
 
@@ -41,6 +48,8 @@ export interface DiskCall {
     | "probeDelegations"
     | "start";
   readonly args: unknown[];
+  /** Set if the caller blocks for the result. The usual reply follows anyway. */
+  readonly mailbox?: Mailbox;
 }
 
 /** A {@link DiskError} on its way between threads. */
@@ -62,6 +71,13 @@ export interface DiskPool extends Disk {
   readonly isBlocked?: boolean;
 }
 
+export interface DiskThreadOptions {
+  /** How long the thread stays without calls and open files; for ever by default. */
+  readonly idleMs?: number;
+  /** The overload of the calling thread, during which that thread blocks for its calls. By default it never blocks. */
+  readonly overload?: Overload;
+}
+
 /** One helper thread. It starts with the first call. */
 export class DiskThread {
   isBlocked = false;
@@ -76,12 +92,10 @@ export class DiskThread {
   #uses = 0;
   #idle: Timer | null = null;
   readonly #buffers: Uint8Array[] = [];
+  #mailbox: Mailbox | null = null;
 
-  /**
-   * @param module the program's main module
-   * @param idleMs how long the thread stays without calls and open files; for ever by default
-   */
-  constructor(module: string, private readonly clock: Clock, private readonly idleMs?: number) {
+  /** @param module the program's main module */
+  constructor(module: string, private readonly clock: Clock, private readonly options: DiskThreadOptions = {}) {
     this.#thread = new Thread({
       name: "disk",
       isBatched: true,
@@ -103,6 +117,8 @@ export class DiskThread {
     try {
       await this.start();
       this.#checks ??= repeat(this.clock, CHECK_INTERVAL_MS, () => this.#check());
+      const { overload } = this.options;
+      if (overload?.shouldBlock) return await overload.block(() => this.#sendAndBlock(method, args, handle)) as T;
       return await this.#send(method, args, handle) as T;
     } catch (error) {
       throw error instanceof WithdrawnError ? error : asDiskError(method, path, error);
@@ -169,8 +185,19 @@ export class DiskThread {
     }
   }
 
-  #send(method: DiskCall["method"], args: unknown[], handle?: number): Promise<unknown> {
-    return this.#thread.call((id) => ({ id: this.#lastId = id, handle, method, args }));
+  #send(method: DiskCall["method"], args: unknown[], handle?: number, mailbox?: Mailbox): Promise<unknown> {
+    return this.#thread.call((id) => ({ id: this.#lastId = id, handle, method, args, mailbox }), mailbox !== undefined);
+  }
+
+  /** Returns the result if it comes in time, and otherwise a promise of it. */
+  #sendAndBlock(method: DiskCall["method"], args: unknown[], handle?: number): unknown {
+    const mailbox = this.#mailbox ??= newMailbox();
+    const reply = this.#send(method, args, handle, mailbox);
+    const result = collect(mailbox, MAX_BLOCK_MS);
+    if (result === "timed out") this.#mailbox = null;
+    if (typeof result === "string") return reply;
+    reply.catch(() => {});
+    return result.value;
   }
 
   #check(): void {
@@ -191,8 +218,9 @@ export class DiskThread {
   #count(change: 1 | -1): void {
     this.#idle?.cancel();
     this.#uses += change;
-    if (this.#uses > 0 || this.idleMs === undefined) return;
-    this.#idle = this.clock.schedule(this.idleMs, () => {
+    const { idleMs } = this.options;
+    if (this.#uses > 0 || idleMs === undefined) return;
+    this.#idle = this.clock.schedule(idleMs, () => {
       this.#thread.end();
       this.#buffers.length = 0;
     });

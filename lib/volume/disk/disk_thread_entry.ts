@@ -1,5 +1,6 @@
 /** The code that runs inside a disk thread: executes the calls that `disk_thread.ts` sends. */
 
+import { deliver } from "../../base/async/mailbox.ts";
 import { serveCalls } from "../../base/async/thread.ts";
 import { probeDelegations } from "./delegation_probe.ts";
 import { DiskError, type FileHandle, type OpenHints, type OpenMode } from "./disk.ts";
@@ -35,7 +36,15 @@ function take({ id, method, args }: DiskCall): boolean {
   return true;
 }
 
-async function answer(call: DiskCall): Promise<unknown> {
+function answer(call: DiskCall): Promise<unknown> {
+  const { mailbox } = call;
+  const result = execute(call);
+  // A failure travels only in the usual reply.
+  if (mailbox) result.then((value) => deliver(mailbox, { value }), () => deliver(mailbox));
+  return result;
+}
+
+async function execute(call: DiskCall): Promise<unknown> {
   const { id, handle, method, args } = call;
   if (!take(call) || method === "start") return;
   if (method === "open") return await open(id, ...args as [string, OpenMode, OpenHints, boolean]);

@@ -119,15 +119,18 @@ async function openExisting(
 async function create(path: string, mode: "create" | "create-private"): Promise<Deno.FsFile> {
   // Look the path up on an I/O thread first, as `lookUp` does. Unlike a stat, `exists` does not throw for a new name.
   await new Promise((resolve) => exists(path, resolve));
-  const file = await Deno.open(
-    path,
-    mode === "create" && isTemporaryName(basename(path)) ? TEMPORARY : OPEN_OPTIONS[mode],
-  );
+  const file = await Deno.open(path, createOptions(path, mode));
   if (owner) await stopOnFailure({ stop: () => file.close() }, () => owner!.adopt(path));
   return file;
 }
 
-class RealFileHandle implements FileHandle {
+/** Returns the options with which to open a new file. */
+export function createOptions(path: string, mode: "create" | "create-private"): Deno.OpenOptions {
+  return mode === "create" && isTemporaryName(basename(path)) ? TEMPORARY : OPEN_OPTIONS[mode];
+}
+
+/** The handle of an open descriptor. */
+export class RealFileHandle implements FileHandle {
   readonly #mutex = new Mutex();
   #closing: Promise<void> | null = null;
 

@@ -9,6 +9,7 @@
 import { retry } from "../../base/async/retry.ts";
 import { type Clock, finishesWithin } from "../../base/clock.ts";
 import type { Logger } from "../../base/observability/logger.ts";
+import type { Overload } from "../../base/overload.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { dataFoldersOf } from "../../config/data_folder_settings.ts";
 import { affordableSpareThreads } from "../../config/memory_plan.ts";
@@ -54,6 +55,10 @@ export interface GuardedDiskOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly config: BrokerConfig;
+  /** Used instead of `disk` for leases, unless they have a pool. Shares the threads of `disk`. */
+  readonly leaseDisk?: Disk;
+  /** The overload of the calling thread. {@link GuardedDisk.awaitShutdown} stops it. */
+  readonly overload?: Overload;
   /** Returns `disk` with a new thread pool. If absent, operations wait while all threads of their queue are hung. */
   readonly sparePool?: () => DiskPool;
   /** Dedicated thread pools, used instead of `disk` where given. `folders` is in the order of the data folders. */
@@ -91,13 +96,14 @@ export class GuardedDisk implements Disk {
   #clusterFolder: string | null = null;
 
   constructor(private readonly options: GuardedDiskOptions) {
-    const { disk, clock, logger, config, pools, sparePool } = options;
+    const { disk, clock, logger, config, leaseDisk, overload, pools, sparePool } = options;
     const hungMs = config.get("broker.session.timeout.ms");
-    const queue = (pool: DiskPool | undefined, threads: number, isQuiet = false) =>
+    const queue = (pool: DiskPool | undefined, threads: number, isQuiet = false, shared = disk) =>
       new IoQueue({
-        disk: pool ?? disk,
+        disk: pool ?? shared,
         threads: pool ? POOL_THREADS : threads,
         clock,
+        overload,
         sparePool,
         affordablePools: affordableSpareThreads(config),
         isQuiet,
@@ -110,7 +116,7 @@ export class GuardedDisk implements Disk {
     this.writerId = disk.writerId;
     this.descriptors = new Descriptors(clock, logger);
     this.spaces = dataFoldersOf(config).map((folder) => new FolderSpace({ disk: this, clock, logger, config, folder }));
-    this.#leases = queue(pools?.leases, CONTROL_THREADS, true);
+    this.#leases = queue(pools?.leases, CONTROL_THREADS, true, leaseDisk);
     this.#control = queue(pools?.control, CONTROL_THREADS, true);
     const threads = Math.max(1, Math.floor((POOL_THREADS - 2 * CONTROL_THREADS) / this.spaces.length));
     this.#folders = this.spaces.map((space, i) => ({ space, threads: queue(pools?.folders[i], threads) }))
@@ -157,6 +163,7 @@ export class GuardedDisk implements Disk {
         if (hang !== null && (hungMs += STOP_POLL_MS) > STOP_GRACE_MS) throw new Error(hang);
       }
     } finally {
+      this.options.overload?.stop();
       for (const queue of [this.#leases, this.#control, ...this.#folders.map(({ threads }) => threads)]) {
         queue.stopTimer();
       }

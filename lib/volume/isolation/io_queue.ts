@@ -5,12 +5,14 @@
  * - A queue never uses more of the main pool than its own threads, so it cannot hold up another queue.
  * - One scope, such as a partition, has at most {@link PER_SCOPE} operations running or ready to run.
  * - While slow operations occupy half of these threads, spare pools make up for them, so other scopes progress.
+ * - An operation that waits for the CPU is not slow. A spare pool would not help it, and takes much CPU to start.
  * - A spare pool also stands in for a pool that is blocked, and gets the operations that were withdrawn from it.
  * - A scope is *hung* while one of its operations has run for `hungMs`. Only time in which this process ran counts.
  */
 
 import { type Clock, repeat, type Timer } from "../../base/clock.ts";
 import { NamedTimings, Timings } from "../../base/observability/timings.ts";
+import type { Overload } from "../../base/overload.ts";
 import { DiskError } from "../disk/disk.ts";
 import { type DiskPool, WithdrawnError } from "../disk/disk_thread.ts";
 
@@ -19,8 +21,10 @@ export const POOL_THREADS = 30;
 const PER_SCOPE = 8;
 const MAX_SPARE_POOLS = 4;
 const TICK_MS = 100;
-/** An operation is slow after this many ticks. */
+/** An operation is slow after this many timely ticks, or when it is hung. */
 const SLOW_TICKS = 2;
+/** A tick is timely if it comes within this time after the previous one, and the calling thread is not overloaded. */
+const TIMELY_MS = 1.5 * TICK_MS;
 
 /** One call to the volume. */
 export interface Operation<T> {
@@ -46,6 +50,7 @@ export interface IoQueueOptions {
   /** How many threads of the main pool the queue may use. */
   readonly threads: number;
   readonly hungMs: number;
+  readonly overload?: Pick<Overload, "isOverloaded">;
   /**
    * Whether operations are rare. The timer that detects hangs is then stopped as soon as the queue is empty, which is
    * cheaper than waking up for one more tick.
@@ -80,6 +85,7 @@ interface Task {
   reject(error: unknown): void;
   readonly queuedMs: number;
   ticks: number;
+  timelyTicks: number;
   isRefused: boolean;
 }
 
@@ -96,6 +102,7 @@ export class IoQueue {
   #slow = 0;
   #hung = 0;
   #ticker: Timer | null = null;
+  #tickedMs = 0;
 
   constructor(private readonly options: IoQueueOptions) {
     this.waits = new Timings(options.clock);
@@ -122,7 +129,7 @@ export class IoQueue {
       let scope = this.#scopes.get(operation.scope);
       if (scope === undefined) this.#scopes.set(operation.scope, scope = { admitted: 0, hung: 0, waiting: [] });
       const queuedMs = this.options.clock.monotonicMs();
-      const task: Task = { operation, scope, resolve, reject, queuedMs, ticks: 0, isRefused: false };
+      const task: Task = { operation, scope, resolve, reject, queuedMs, ticks: 0, timelyTicks: 0, isRefused: false };
       if (scope.admitted === PER_SCOPE) return void scope.waiting.push(task);
       scope.admitted++;
       if (this.options.isUrgent?.(operation.scope)) this.#ready.unshift(task);
@@ -169,6 +176,7 @@ export class IoQueue {
     const startMs = this.waits.recordSince(task.queuedMs);
     pool.free--;
     this.#running.add(task);
+    if (this.#ticker === null) this.#tickedMs = startMs;
     this.#ticker ??= repeat(this.options.clock, TICK_MS, () => this.#tick());
     let isWithdrawn = false;
     try {
@@ -180,9 +188,9 @@ export class IoQueue {
     this.times.of(task.operation.name).recordSince(startMs);
     pool.free++;
     this.#running.delete(task);
-    if (task.ticks >= SLOW_TICKS) this.#slow--;
+    if (this.#isSlow(task)) this.#slow--;
     if (task.ticks >= this.#hungTicks) this.#countHung(task, -1);
-    if (isWithdrawn) this.#ready.push({ ...task, ticks: 0 });
+    if (isWithdrawn) this.#ready.push({ ...task, ticks: 0, timelyTicks: 0 });
     else this.#leave(task);
     this.#dispatch();
   }
@@ -202,14 +210,24 @@ export class IoQueue {
   #tick(): void {
     if (this.#running.size === 0) return this.stopTimer();
     const hungBefore = this.#hung;
+    const nowMs = this.options.clock.monotonicMs();
+    const isTimely = nowMs - this.#tickedMs <= TIMELY_MS && !this.options.overload?.isOverloaded;
+    this.#tickedMs = nowMs;
     for (const task of this.#running) {
-      if (++task.ticks === SLOW_TICKS) this.#slow++;
+      const wasSlow = this.#isSlow(task);
+      task.ticks++;
+      if (isTimely) task.timelyTicks++;
+      if (!wasSlow && this.#isSlow(task)) this.#slow++;
       if (task.ticks !== this.#hungTicks) continue;
       this.#countHung(task, 1);
       if (task.operation.ifHung === "abandon") task.reject(hungError(task.operation));
     }
     if (this.#hung > hungBefore) this.#refuseQueued();
     this.#dispatch();
+  }
+
+  #isSlow({ ticks, timelyTicks }: Task): boolean {
+    return timelyTicks >= SLOW_TICKS || ticks >= this.#hungTicks;
   }
 
   #countHung({ scope, operation }: Task, change: 1 | -1): void {

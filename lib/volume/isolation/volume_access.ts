@@ -3,12 +3,17 @@
  *
  * A folder that may be on a network gets disk threads. A local folder does not need them (see `disk/real_disk.ts`), and
  * is spared their memory and two thread hops for each operation.
+ *
+ * On either kind of folder, an overloaded thread blocks for the operations on leases, so that it renews them in time. No
+ * other thread renews a lease, so a thread that is stuck loses its leases.
  */
 
 import { within } from "../../base/clock.ts";
+import { Overload } from "../../base/overload.ts";
 import { dataFoldersOf } from "../../config/data_folder_settings.ts";
+import { blockingDisk } from "../disk/blocking_disk.ts";
 import type { WriteDelegations } from "../disk/delegation_probe.ts";
-import { DiskThread, threadDisk, threadLocks } from "../disk/disk_thread.ts";
+import { DiskThread, type DiskThreadOptions, threadDisk, threadLocks } from "../disk/disk_thread.ts";
 import { fileSystemOf } from "../disk/file_system.ts";
 import { type MachineLocks, machineLocks } from "../disk/machine.ts";
 import { GuardedDisk, type GuardedDiskOptions } from "./guarded_disk.ts";
@@ -29,7 +34,7 @@ interface VolumeAccess {
  * @param module the program's main module, or null to start no threads
  */
 export async function accessVolume(
-  { disk, clock, logger, config }: Omit<GuardedDiskOptions, "pools" | "sparePool">,
+  { disk, clock, logger, config }: Pick<GuardedDiskOptions, "disk" | "clock" | "logger" | "config">,
   module: string | null,
 ): Promise<VolumeAccess> {
   if (module === null) {
@@ -37,21 +42,23 @@ export async function accessVolume(
   }
   const areLocal = await localFolders({ clock, config });
   const starts: Promise<unknown>[] = [];
-  const startThread = () => {
-    const thread = new DiskThread(module, clock);
+  const overload = new Overload(clock);
+  const startThread = (options?: DiskThreadOptions) => {
+    const thread = new DiskThread(module, clock, options);
     starts.push(thread.start());
     return thread;
   };
   const control = areLocal[0] ? undefined : startThread();
   const threads = areLocal.map((local) => local ? undefined : startThread());
   const pools = {
-    ...control && { control: threadDisk(control), leases: threadDisk(startThread()) },
+    ...control && { control: threadDisk(control), leases: threadDisk(startThread({ overload })) },
     folders: threads.map((thread) => thread && threadDisk(thread, startThread())),
   };
   await Promise.all(starts);
-  const sparePool = () => threadDisk(new DiskThread(module, clock, SPARE_IDLE_MS));
+  const sparePool = () => threadDisk(new DiskThread(module, clock, { idleMs: SPARE_IDLE_MS }));
+  const leaseDisk = control ? undefined : blockingDisk(disk, overload);
   return {
-    disk: new GuardedDisk({ disk, clock, logger, config, pools, sparePool }),
+    disk: new GuardedDisk({ disk, clock, logger, config, leaseDisk, overload, pools, sparePool }),
     locks: control ? threadLocks(control) : machineLocks,
     delegationProbes: dataFoldersOf(config).flatMap((folder, at) => {
       const thread = threads[at];

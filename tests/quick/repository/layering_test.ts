@@ -126,6 +126,7 @@ const packages: Record<string, readonly string[]> = {
   "node:stream": ["lib/base/observability", "lib/network", "lib/security/tls"],
   "node:tls": ["lib/base/observability", "lib/deno_internals", "lib/network", "lib/security/tls"],
   "node:url": ["lib", "cli"],
+  "node:v8": ["lib/base"],
   "node:vm": ["lib/registry"],
   "node:zlib": ["lib/backup", "lib/volume/disk", "lib/protocol/records"],
 };

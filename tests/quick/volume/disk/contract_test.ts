@@ -31,7 +31,9 @@ async function simulated(): Promise<DiskUnderTest> {
 async function guardedThread(): Promise<DiskUnderTest> {
   const under = await real();
   const clock = new SimulatedClock();
-  const worker = threadDisk(new DiskThread(import.meta.resolve("../../../support/processes/thread.ts"), clock, 10_000));
+  const worker = threadDisk(
+    new DiskThread(import.meta.resolve("../../../support/processes/thread.ts"), clock, { idleMs: 10_000 }),
+  );
   const config = BrokerConfig.of({ "log.dir": under.folder });
   return {
     ...under,
