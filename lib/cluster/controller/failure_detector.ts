@@ -7,7 +7,8 @@
  * - Or the broker is silent both on the network and on the volume.
  *
  * A broker whose volume stalls still answers, and a broker without a network still renews its session. So neither a stall
- * for everybody nor an observer that is cut off leads to a verdict.
+ * for everybody nor an observer that is cut off leads to a verdict. Nor does an overload: the broker's record says how slow
+ * it is, and an observer that is slow itself judges by the time at which it read the volume.
  */
 
 import type { Clock } from "../../base/clock.ts";
@@ -22,6 +23,10 @@ import type { Heartbeats } from "../membership/heartbeats.ts";
 const SILENT_FRACTION = 1 / 3;
 /** A broker that is merely busy answers within this time. */
 const MIN_SILENT_MS = 3000;
+/** An overloaded broker may be silent for this many times as long as it has recently taken to look at its sockets. */
+const SILENT_POLLS = 2;
+/** An observer reads the leases of silent brokers at least this often, unless it is overloaded. */
+const READ_INTERVAL_MS = 500;
 /** An observer that has not looked for this long may have been paused, together with the broker. */
 const MAX_GAP_MS = 1000;
 /**
@@ -68,6 +73,9 @@ export class FailureDetector {
     if (contact === undefined) return undefined;
     if (contact.isRefused && !record.isClosing) return "refuses connections";
     const sinceMs = Math.max(contact.lastMs, this.brokers.renewedAtMs(record.holder), this.#watchingSinceMs);
-    return nowMs - sinceMs >= Math.max(MIN_SILENT_MS, SILENT_FRACTION * record.durationMs) ? "is silent" : undefined;
+    const untilMs = Math.min(nowMs, this.brokers.currentAsOfMs + READ_INTERVAL_MS);
+    const overloadedMs = SILENT_POLLS * (record.silence?.pollMs ?? 0);
+    const limitMs = Math.max(MIN_SILENT_MS, SILENT_FRACTION * record.durationMs, overloadedMs);
+    return untilMs - sinceMs >= limitMs ? "is silent" : undefined;
   }
 }

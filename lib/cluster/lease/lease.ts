@@ -219,7 +219,7 @@ export class HeldLease {
     const ageMs = await marks.isChallenged(epoch) ? options.durationMs : 0;
     await marks.removeBelow(epoch);
     const held = new HeldLease(options, fence, lease, { ...startedAt, monotonicMs: startedAt.monotonicMs - ageMs });
-    held.#scheduleRenewal(held.sinceRenewalMs());
+    held.#scheduleRenewal();
     return held;
   }
 
@@ -307,10 +307,12 @@ export class HeldLease {
     });
   }
 
-  #scheduleRenewal(passedMs = 0): void {
+  /** The interval counts from the start of the last renewal, as the lease does. So a slow renewal delays no other. */
+  #scheduleRenewal(): void {
     if (this.#ended) return;
-    const delayMs = Math.max(0, this.options.durationMs / (this.#hasFailed ? 16 : 4) - passedMs);
-    this.#timer = this.options.clock.schedule(delayMs, () => void this.#startRenewal());
+    const { clock, durationMs } = this.options;
+    const delayMs = this.#hasFailed ? durationMs / 16 : Math.max(0, durationMs / 4 - this.sinceRenewalMs());
+    this.#timer = clock.schedule(delayMs, () => void this.#startRenewal());
   }
 
   /** Starts a renewal unless one is in flight. */

@@ -57,6 +57,7 @@ export class LeaseWatch<Record extends LeaseRecord> {
   /** The last session of each holder that this observer has revoked, and when that ends, in monotonic ms. */
   readonly #revoked = new Map<string, { readonly epoch: number; readonly endMs: number }>();
   #observedAtMs = -Infinity;
+  #currentAsOfMs = -Infinity;
   #version = 0;
 
   constructor(private readonly options: LeaseWatchOptions<Record>) {}
@@ -73,6 +74,7 @@ export class LeaseWatch<Record extends LeaseRecord> {
   /** Reads all leases. @throws {DiskError} if they cannot be listed; the view is then unchanged */
   async observe(): Promise<void> {
     const { disk, clock, folder, parse, names = /^[^.].*\.json$/ } = this.options;
+    const beganMs = clock.monotonicMs();
     const entries = await listIfExists(disk, folder);
     const listed = entries.filter(({ name }) => names.test(name));
     const before = new Map(Array.from(this.#seen, ([path, { record }]) => [path, record]));
@@ -86,6 +88,7 @@ export class LeaseWatch<Record extends LeaseRecord> {
     const nowMs = clock.monotonicMs();
     const gapMs = nowMs - this.#observedAtMs;
     this.#observedAtMs = nowMs;
+    this.#currentAsOfMs = Math.max(this.#currentAsOfMs, beganMs);
     for (const [path, { file, record }] of records) {
       const seen = this.#seen.get(path);
       // A poll that overlapped this one may have seen a later state, such as a new session after a released one.
@@ -140,6 +143,11 @@ export class LeaseWatch<Record extends LeaseRecord> {
   /** Returns when this observer first saw the latest renewal of a known holder, in monotonic ms. */
   renewedAtMs(holder: string): number {
     return this.#seenOf(holder)!.changedAtMs;
+  }
+
+  /** When the last poll that has read the leases began, in monotonic ms. A later renewal may be unknown here. */
+  get currentAsOfMs(): number {
+    return this.#currentAsOfMs;
   }
 
   /** Adopts another observer's finding that a session has expired. */
