@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { sleep } from "../../../../lib/base/clock.ts";
 import {
   HeldLease,
   LeaseHeldError,
@@ -90,6 +91,14 @@ Deno.test("A lease starts at its first epoch, is renewed while it is held, and s
   assert.equal((await world.content()).extraFields, 2);
   assert.deepEqual(world.losses, []);
   await lease.release();
+});
+
+Deno.test("A lease stays valid while each renewal takes almost half of its duration", async () => {
+  const world = await World.make();
+  const lease = await world.acquire("a", { disk: world.hooked });
+  world.hooked.hook = (operation) => operation === "rename" ? sleep(world.clock, 3500) : undefined;
+  await world.pass(3 * DURATION_MS);
+  assert.deepEqual([lease.isValid(), world.losses], [true, []]);
 });
 
 Deno.test("A released lease is invalid, and can be acquired at once with a higher epoch", async () => {

@@ -1,10 +1,12 @@
 import assert from "node:assert/strict";
 import { silentLogger } from "../../../../lib/base/observability/logger.ts";
+import { Overload } from "../../../../lib/base/overload.ts";
 import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
 import { replaceFile } from "../../../../lib/volume/disk/atomic_replace.ts";
 import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 import type { FolderWriter } from "../../../../lib/volume/isolation/folder_space.ts";
 import { GuardedDisk } from "../../../../lib/volume/isolation/guarded_disk.ts";
+import { LateClock } from "../../../support/simulation/late_clock.ts";
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
@@ -24,7 +26,9 @@ async function world(settings: Parameters<typeof BrokerConfig.of>[0] = {}) {
     return pool;
   };
   const config = BrokerConfig.of({ "log.dir": "/data", "log.dir.ballast.bytes": 0, ...settings });
-  const disk = new GuardedDisk({ disk: sparePool(), clock, logger: silentLogger, config, sparePool });
+  const late = new LateClock(clock);
+  const overload = new Overload(late);
+  const disk = new GuardedDisk({ disk: sparePool(), clock: late, logger: silentLogger, config, overload, sparePool });
   const pass = async (ms: number) => {
     for (let at = 0; at < ms; at += 50) {
       await new Promise(setImmediate);
@@ -33,7 +37,7 @@ async function world(settings: Parameters<typeof BrokerConfig.of>[0] = {}) {
   };
   const hang = (count: number, path = (index: number) => `/data/sick/${index}`) =>
     Promise.all(Array.from({ length: count }, (_, index) => disk.stat(path(index)).catch(({ kind }) => kind)));
-  const state = { disk, volume, pools, pass, hang, hook: (() => {}) as HookedDisk["hook"] };
+  const state = { disk, volume, late, pools, pass, hang, hook: (() => {}) as HookedDisk["hook"] };
   return state;
 }
 
@@ -65,6 +69,28 @@ Deno.test("Leases and control files can be written while all other disk threads 
   assert.deepEqual(pools.map(({ operations }) => operations.length), [24, 30, 30, 30, 30]);
   await assert.rejects(disk.list("/data/t/0"), { kind: "hung" });
   for (const file of ["brokers/0.json", "assignment.json"]) await replaceJson(disk, `/data/__cluster/${file}`, {});
+});
+
+Deno.test("Operations that are slow while timers fire late start no spare threads, until they are hung", async () => {
+  const { late, pools, pass, hang } = await world();
+  late.lateMs = 150;
+  void hang(30);
+  await pass(5000);
+  assert.equal(pools.length, 1);
+  await pass(21_000);
+  assert.equal(pools.length, 2);
+});
+
+Deno.test("Spare threads start only after an overload has ended", async () => {
+  const { late, pools, pass, hang } = await world();
+  late.lateMs = 200;
+  await pass(5000);
+  late.lateMs = 0;
+  void hang(30);
+  await pass(1000);
+  assert.equal(pools.length, 1);
+  await pass(2000);
+  assert.equal(pools.length, 2);
 });
 
 Deno.test("Leases do not queue behind partitions or the other control files", async () => {
