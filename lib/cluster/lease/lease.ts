@@ -351,10 +351,10 @@ export class HeldLease {
       if (this.#status() !== "over") this.#markRenewed(startedAt);
       this.#hasFailed = false;
     } catch (error) {
+      this.#hasFailed = true;
       if (error instanceof AssertionError) return this.#lose({ kind: "broken", error });
       if (!(error instanceof DiskError)) throw error;
       if (error instanceof FencedError) this.#lose({ kind: "revoked" });
-      this.#hasFailed = true;
     }
   }
 

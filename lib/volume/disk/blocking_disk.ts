@@ -14,8 +14,8 @@ import { asDiskError } from "./system_errors.ts";
 
 /** @param disk the local file system, for all calls that do not block */
 export function blockingDisk(disk: Disk, overload: Overload): Disk {
-  // Windows needs other calls to rename a file and to sync a folder.
-  if (Deno.build.os === "windows") return disk;
+  // Elsewhere, a network volume cannot be told from a local one.
+  if (Deno.build.os !== "linux") return disk;
   const block = <T>(operation: string, path: string, call: () => T): Promise<T> =>
     Promise.try(() => overload.block(call)).catch((error) => Promise.reject(asDiskError(operation, path, error)));
   return {
