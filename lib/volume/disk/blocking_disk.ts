@@ -2,7 +2,7 @@
  * The disk for leases on a local file system. While the calling thread is overloaded, that thread makes the system calls
  * of a renewal itself. The renewal then takes one turn of the event loop, instead of a turn for each of its dozen calls.
  *
- * A thread for the leases would do the same, but costs an idle broker a fifth more memory. `disk_thread.ts` has the
+ * A thread for the leases would do the same, but costs an idle broker too much memory. `disk_thread.ts` has the
  * counterpart for network volumes, which may hang for any time, and so must never be called from a serving thread.
  */
 
