@@ -25,17 +25,11 @@ export function textOfFailure(error: unknown): string {
   return error instanceof Error ? error.stack ?? error.message : String(error);
 }
 
-/**
- * Returns a function that collects messages, and posts those of one event loop turn together. Each post wakes a thread.
- * An urgent message is posted at once, behind those that were collected.
- */
-function batchingSender<T>(post: (messages: T[]) => void): (message: T, isUrgent?: boolean) => void {
+/** Returns a function that collects messages, and posts those of one event loop turn together. Each post wakes a thread. */
+function batchingSender<T>(post: (messages: T[]) => void): (message: T) => void {
   const waiting: T[] = [];
-  const flush = () => waiting.length > 0 && post(waiting.splice(0));
-  return (message, isUrgent) => {
-    waiting.push(message);
-    if (isUrgent) flush();
-    else if (waiting.length === 1) void nextTurn().then(flush);
+  return (message) => {
+    if (waiting.push(message) === 1) void nextTurn().then(() => post(waiting.splice(0)));
   };
 }
 
@@ -49,7 +43,7 @@ export interface ThreadOptions<Failure> {
   readonly name: ThreadName | "console" | "worker";
   /** The program's main module. When evaluated in a thread, it runs that thread. */
   readonly module: string;
-  /** Whether messages travel in arrays; see {@link batchingSender}. */
+  /** Whether messages to the thread travel in arrays; see {@link batchingSender}. */
   readonly isBatched?: boolean;
   /** Rebuilds an error, since error classes are lost between threads. */
   errorOf(failure: Failure): Error;
@@ -65,7 +59,7 @@ export class Thread<Message, Failure> {
   #queued: Message[] | null = null;
   readonly #calls = new Map<number, Call>();
   #lastId = 0;
-  #post: (message: Message, isUrgent?: boolean) => void = () => {};
+  #post: (message: Message) => void = () => {};
 
   constructor(options: ThreadOptions<Failure>) {
     this.#options = options;
@@ -76,21 +70,20 @@ export class Thread<Message, Failure> {
   }
 
   /** Sends a message that has no response. @throws {DiskError} if too few descriptors are free to start the thread */
-  send(message: Message, isUrgent = false): void {
+  send(message: Message): void {
     this.#worker ??= this.#start();
-    if (this.#queued === null) this.#post(message, isUrgent);
+    if (this.#queued === null) this.#post(message);
     else this.#queued.push(message);
   }
 
   /**
    * Sends the message that `withId` builds for a new id, and resolves to the result.
-   * @param isUrgent whether to post the message at once, and not with the batch of this turn
    * @throws {Error} if the call fails or the thread ends first
    */
-  call(withId: (id: number) => Message, isUrgent = false): Promise<unknown> {
+  call(withId: (id: number) => Message): Promise<unknown> {
     const id = ++this.#lastId;
     return new Promise((resolve, reject) => {
-      this.send(withId(id), isUrgent);
+      this.send(withId(id));
       this.#calls.set(id, { resolve, reject });
     });
   }
@@ -142,7 +135,7 @@ export interface ServeOptions<Message, Failure> {
   answer(message: Message): unknown;
   /** Serializes what `answer` throws, for {@link ThreadOptions.errorOf}. */
   failureOf(error: unknown, message: Message): Failure;
-  /** As in {@link ThreadOptions}. */
+  /** Whether replies travel in arrays; see {@link batchingSender}. */
   readonly isBatched?: boolean;
 }
 
@@ -167,6 +160,6 @@ export function serveCalls<Message extends object, Failure>(
   };
   // An error in a message that is no call is left uncaught, and ends the thread.
   const serve = (message: Message) => "id" in message ? serveCall(message.id as number, message) : answer(message);
-  self.onmessage = ({ data }) => isBatched ? data.forEach(serve) : serve(data);
+  self.onmessage = ({ data }) => Array.isArray(data) ? data.forEach(serve) : serve(data);
   reply("ready");
 }

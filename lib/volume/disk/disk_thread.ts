@@ -98,7 +98,9 @@ export class DiskThread {
   constructor(module: string, private readonly clock: Clock, private readonly options: DiskThreadOptions = {}) {
     this.#thread = new Thread({
       name: "disk",
-      isBatched: true,
+      // A batch waits for the next turn. A caller that blocks never gets there, and after a long turn the thread would
+      // seem blocked.
+      isBatched: options.overload === undefined,
       module,
       requireDescriptors,
       errorOf: ({ kind, operation, path, cause }) => new DiskError(kind, operation, path, { cause: new Error(cause) }),
@@ -186,7 +188,7 @@ export class DiskThread {
   }
 
   #send(method: DiskCall["method"], args: unknown[], handle?: number, mailbox?: Mailbox): Promise<unknown> {
-    return this.#thread.call((id) => ({ id: this.#lastId = id, handle, method, args, mailbox }), mailbox !== undefined);
+    return this.#thread.call((id) => ({ id: this.#lastId = id, handle, method, args, mailbox }));
   }
 
   /** Returns the result if it comes in time, and otherwise a promise of it. */

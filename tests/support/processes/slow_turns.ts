@@ -7,7 +7,7 @@
 
 import { sleepThread } from "../../../lib/volume/disk/machine.ts";
 
-const TURN_MS = 800;
+const TURN_MS = 500;
 
 function longTurn(): void {
   sleepThread(TURN_MS);

@@ -1,10 +1,13 @@
 /** The disks for leases, while the calling thread is overloaded. */
 
 import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
+import { afterMicrotasks } from "../../../../lib/base/clock.ts";
 import { Overload } from "../../../../lib/base/overload.ts";
 import { blockingDisk } from "../../../../lib/volume/disk/blocking_disk.ts";
 import type { Disk } from "../../../../lib/volume/disk/disk.ts";
 import { DiskThread, threadDisk } from "../../../../lib/volume/disk/disk_thread.ts";
+import { sleepThread } from "../../../../lib/volume/disk/machine.ts";
 import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
 import { Fence, FencedError } from "../../../../lib/volume/fence.ts";
 import { openBelow } from "../../../support/processes/open_descriptors.ts";
@@ -76,4 +79,19 @@ Deno.test("An overloaded thread stops blocking for a call that hangs, and keeps 
   assert.deepEqual(await hung, new TextEncoder().encode("x"));
   assert.deepEqual(await disk.readFile(`${folder}/file`), Uint8Array.of(1));
   await dispose();
+});
+
+Deno.test("The thread of the leases gets a call within the caller's turn, also before an overload is noticed", async () => {
+  const { path: folder, remove } = temporaryFolder();
+  const clock = new SimulatedClock();
+  const overload = new Overload(clock);
+  const disk = disks.network(clock, overload);
+  await disk.stat(folder);
+  const making = disk.makeFolder(`${folder}/made`);
+  await afterMicrotasks();
+  for (let polls = 0; polls < 6000 && !existsSync(`${folder}/made`); polls++) sleepThread(10);
+  assert.ok(existsSync(`${folder}/made`));
+  await making;
+  clock.advance(60_000); // ends the idle thread
+  remove();
 });
