@@ -36,7 +36,7 @@ export const CI_FILES: Readonly<Record<string, number>> = {
   "tests/slow/cluster/fencing_test.ts": 65,
   "tests/slow/cluster/hanging_volume_test.ts": 40,
   "tests/slow/cluster/leaving_test.ts": 34,
-  "tests/slow/cluster/overload_test.ts": 80,
+  "tests/slow/cluster/overload_test.ts": 110,
   "tests/slow/cluster/revoked_broker_test.ts": 15,
   "tests/slow/cluster/silent_broker_test.ts": 30,
   "tests/slow/cluster/trouble/damage_test.ts": 45,
