@@ -60,7 +60,8 @@ storageTest("A paused leader's write past the truncated end is not served", asyn
   const slow = new Bench(bench.folder);
   const deposed = await slow.takeOver(1);
   await produce(deposed, batchOf(3));
-  const [paused, resumed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const paused = Promise.withResolvers<void>();
+  const resumed = Promise.withResolvers<void>();
   slow.hooked.hook = (operation) => operation === "write" ? (paused.resolve(), resumed.promise) : undefined;
   const late = deposed.durable(append(deposed, batchOf(5)).ticket);
   await paused.promise;
@@ -81,7 +82,8 @@ storageTest("A successor that is paused at any call truncates no record that a l
   for (let call = 0, isPaused = true; isPaused; call++) {
     await tornLog(bench);
     const slow = new Bench(bench.folder);
-    const [paused, resumed] = [Promise.withResolvers<boolean>(), Promise.withResolvers<void>()];
+    const paused = Promise.withResolvers<boolean>();
+    const resumed = Promise.withResolvers<void>();
     slow.hooked.hook = () => slow.hooked.operations.length > call ? (paused.resolve(true), resumed.promise) : undefined;
     const deposed = slow.takeOver(2).then((log) => log.abandon(), () => {});
     isPaused = await Promise.race([paused.promise, deposed.then(() => false)]);
