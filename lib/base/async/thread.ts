@@ -43,7 +43,7 @@ export interface ThreadOptions<Message, Failure> {
   readonly name: ThreadName | "console" | "worker";
   /** The program's main module. When evaluated in a thread, it runs that thread. */
   readonly module: string;
-  /** Whether messages travel in arrays; see {@link batchingSender}. */
+  /** Whether messages to the thread travel in arrays; see {@link batchingSender}. */
   readonly isBatched?: boolean;
   /** Returns the ports that move to the thread with a message. Not for batched messages. */
   portsOf?(message: Message): MessagePort[];
@@ -137,7 +137,7 @@ export interface ServeOptions<Message, Failure> {
   answer(message: Message): unknown;
   /** Serializes what `answer` throws, for {@link ThreadOptions.errorOf}. */
   failureOf(error: unknown, message: Message): Failure;
-  /** As in {@link ThreadOptions}. */
+  /** Whether replies travel in arrays; see {@link batchingSender}. */
   readonly isBatched?: boolean;
 }
 
@@ -162,6 +162,6 @@ export function serveCalls<Message extends object, Failure>(
   };
   // An error in a message that is no call is left uncaught, and ends the thread.
   const serve = (message: Message) => "id" in message ? serveCall(message.id as number, message) : answer(message);
-  self.onmessage = ({ data }) => isBatched ? data.forEach(serve) : serve(data);
+  self.onmessage = ({ data }) => Array.isArray(data) ? data.forEach(serve) : serve(data);
   reply("ready");
 }
