@@ -50,7 +50,8 @@ export function brokerCommand(context: CommandContext, endWith: SetExitCode) {
       "after",
       `
 Settings are read in this order of precedence: flag, environment, file, default. In the environment,
-log.retention.ms is KAAS_LOG_RETENTION_MS, or else KAFKA_LOG_RETENTION_MS. A file is YAML or Java properties.
+log.retention.ms is KAAS_LOG_RETENTION_MS. The KAFKA_* variables of Kafka's images are read with --container,
+or beside one that only a broker has, such as KAFKA_LISTENERS. A file is YAML or Java properties.
 SIGTERM or SIGINT stops the broker cleanly; another signal, a second or more later, exits immediately.`,
     )
     .action(async (flags: Record<string, unknown>) => {
@@ -102,6 +103,7 @@ async function serve(settings: StartSettings, context: CommandContext, isContain
       spareDescriptor,
       workers,
       savedSettings,
+      wantedTopics: settings.topics,
       variables: context.environment,
     });
     broker = await unlessStopped(starting, stopSignal);

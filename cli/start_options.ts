@@ -17,8 +17,9 @@ import type { GivenSettings } from "./config_file.ts";
 import { BITNAMI_FOLDERS, bitnamiSettings } from "./kafka/bitnami.ts";
 import { imageSecrets } from "./kafka/image_secrets.ts";
 import { containerFolder, requireVolumeUsed } from "./kafka/image_volumes.ts";
-import { propertiesSettings } from "./kafka/kafka_settings.ts";
+import { propertiesSettings, withoutApplicationVariables } from "./kafka/kafka_settings.ts";
 import { environmentName, type ShortName, shortNames } from "./setting_names.ts";
+import { defaultDataFolder, USUAL_FOLDER } from "./volume/default_folder.ts";
 
 /** Adds a flag for each of these short names, plus `--set` and `--config`. */
 export function withSettingOptions<C extends Command>(command: C, names: readonly ShortName[]): C {
@@ -58,27 +59,32 @@ export async function gatherSettings(
   const path = (flags.config as string | undefined) ?? (context.environment.KAAS_CONFIG || undefined);
   const isContainer = flags.container === true;
   const mounted = isContainer && path === undefined ? await readMounted(context) : null;
-  const { settings: secrets, tlsProblems } = await imageSecrets(context);
+  const readsAll = isContainer || flags.kubernetes === true;
+  const environment = readsAll ? context.environment : withoutApplicationVariables(context.environment);
+  const { settings: secrets, tlsProblems } = await imageSecrets({ ...context, environment });
   const given = {
     isContainer,
     isSecure: flags.secure === true,
-    secrets: [...secrets, ...await bitnamiSettings(context)],
+    secrets: [...secrets, ...await bitnamiSettings({ ...context, environment })],
     tlsProblems,
     flags: Object.fromEntries(shortNames.map(({ name }) => [name, flags[camelCase(name)] as string[] | undefined])),
     set: (flags.set as string[] | undefined) ?? [],
-    environment: context.environment,
+    environment,
     file: path === undefined ? mounted : await readConfig(path, flags.config !== undefined, context),
   };
   const provided = await providedValues(given, context);
   const givenFolder = givenFolderOf({ ...given, provided });
   if (isContainer && givenFolder !== undefined) await requireVolumeUsed(context, givenFolder);
-  const imageFolder = isContainer && givenFolder === undefined ? await containerFolder(context) : undefined;
-  const sources = { ...given, provided, imageFolder };
+  const folder = givenFolder ?? await (isContainer ? containerFolder(context) : defaultDataFolder());
+  const defaultFolder = folder === givenFolder || folder === USUAL_FOLDER ? undefined : folder;
+  const sources = { ...given, provided, defaultFolder };
   const dataFolder = brokerFolderOf(sources);
   const former = dataFolder === null ? null : await formerSettingsIn?.(dataFolder);
   const settings = resolveSettings({ ...sources, former });
   if ("problems" in settings) throw new UsageError(settings.problems);
-  return settings;
+  const { used, unused } = settings.kafkaVariables;
+  const passedOver = Object.keys(context.environment).filter((name) => !(name in environment));
+  return { ...settings, kafkaVariables: { used, unused: [...unused, ...passedOver].sort() } };
 }
 
 /** Logs the settings that were ignored. Returns the fields about `KAFKA_*` variables for the start line. */

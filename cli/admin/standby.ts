@@ -6,7 +6,7 @@ import type { CommandContext } from "../command_context.ts";
 import { parseStoreUrl, URL_HELP, withSwitchOptions } from "./backup.ts";
 
 const actions = () => import("./actions/standby_actions.ts");
-const DATA_HELP = "(default: ./data; environment: KAAS_DATA)";
+const DATA_HELP = "(default: ./data or ./kaas-data; environment: KAAS_DATA)";
 
 export function standbyCommand(context: CommandContext) {
   return new Command("standby")

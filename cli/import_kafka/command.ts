@@ -28,7 +28,7 @@ export function importKafkaCommand(context: CommandContext) {
   const command = new Command("import-kafka")
     .description("Copy topics with their offsets from a running Kafka, or from the folders of a stopped one.")
     .argument("[DIR...]", "the log folders of all stopped brokers, in place of --from; they are only read")
-    .option("--data <DIR>", "kaas's data folder (default: ./data; environment: KAAS_DATA)")
+    .option("--data <DIR>", "kaas's data folder (default: ./data or ./kaas-data; environment: KAAS_DATA)")
     .option("--json", "print the result as JSON")
     .option("--unclean", "with DIR: also read the folders of crashed brokers, or snapshots of running ones")
     .optionsGroup("From a running cluster:")

@@ -13,7 +13,7 @@ export interface GivenValues {
   readonly foreign: readonly GivenSetting[];
   readonly environment: Readonly<Record<string, string>>;
   readonly isContainer: boolean;
-  readonly imageFolder?: string | undefined;
+  readonly defaultFolder?: string | undefined;
 }
 
 /** Settings that Kafka has replaced by others. */
@@ -43,7 +43,7 @@ export function isInPod(environment: GivenValues["environment"]): boolean {
 
 /** Returns the defaults, and the foreign settings that went into them. */
 export function impliedSettings(
-  { given, foreign, environment, isContainer, imageFolder }: GivenValues,
+  { given, foreign, environment, isContainer, defaultFolder }: GivenValues,
 ): { settings: GivenSetting[]; used: GivenSetting[] } {
   const settings: GivenSetting[] = [];
   const used: GivenSetting[] = [];
@@ -57,7 +57,7 @@ export function impliedSettings(
     return setting?.values[0].replace(/^[^[].*:.*/, "[$&]");
   };
 
-  if (imageFolder !== undefined) imply("log.dirs", imageFolder);
+  if (defaultFolder !== undefined) imply("log.dirs", defaultFolder);
   if (isContainer && environment.CLUSTER_ID) imply("cluster.id", environment.CLUSTER_ID, "CLUSTER_ID");
   // CoreDNS and the JVM cache an address for 30 s.
   if (isInPod(environment)) imply("broker.rejoin.delay.ms", "32000", "POD_NAME");

@@ -12,6 +12,7 @@ import { brokerSettings, editDistance, isBrokerSettingName } from "../../lib/con
 import { unusedSettingOf } from "../../lib/config/unused_settings.ts";
 import type { GivenSetting, GivenSettings } from "../config_file.ts";
 import { explainUnknown, resolveSettingName } from "../setting_names.ts";
+import { isInPod } from "./implied_settings.ts";
 
 /** Parses a properties file. `path` is used only in messages. */
 export function propertiesSettings(path: string, text: string): GivenSettings {
@@ -24,6 +25,25 @@ export function propertiesSettings(path: string, text: string): GivenSettings {
 
 /** The variables that Kubernetes makes for a Service whose name begins with `kafka`. */
 const serviceLink = /_SERVICE_(HOST|PORT)|_PORT_\d+_(TCP|UDP|SCTP)|_PORT=(tcp|udp|sctp):/;
+
+/**
+ * The variables that only a broker has: its addresses, folders and role, and those that guard its records. The systemd
+ * unit sets KAFKA_CLUSTER_CREATE_ENABLE.
+ */
+const ofBroker =
+  /^KAFKA_((ADVERTISED_)?LISTENERS|LOG_DIRS|PROCESS_ROLES|CLUSTER_CREATE_ENABLE|LOG_CLEANUP_POLICY|(CFG|LOG_RETENTION|AUTHORIZER)_.+)$/;
+
+/**
+ * Outside a container, applications name their clients' settings `KAFKA_*` too. Returns the environment without those
+ * variables, unless one shows that they are meant for a broker. KAFKA_OPTS stays, since Kafka's own scripts read it.
+ */
+export function withoutApplicationVariables(
+  environment: Readonly<Record<string, string>>,
+): Readonly<Record<string, string>> {
+  const all = Object.entries(environment);
+  if (isInPod(environment) || all.some(([name, value]) => value !== "" && ofBroker.test(name))) return environment;
+  return Object.fromEntries(all.filter(([name]) => !name.startsWith("KAFKA_") || name === "KAFKA_OPTS"));
+}
 
 /** Reads the `KAFKA_*` variables. In a name, `_` stands for a dot, `__` for `_`, and `___` for `-`. */
 export function kafkaVariables(environment: Readonly<Record<string, string>>): GivenSettings {

@@ -8,13 +8,14 @@ import { keepOwnerOf, realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { clusterFolderOf } from "../../lib/volume/layout.ts";
 import { UnknownFormatError } from "../../lib/volume/state/format_version.ts";
 import type { CommandContext } from "../command_context.ts";
+import { defaultDataFolder } from "./default_folder.ts";
 
 /** Returns the folder that `--data` or the environment names, after {@link checkFormat}. @throws {CommandFailure} */
 export async function dataFolderOf(
   { environment }: Pick<CommandContext, "environment">,
   { data }: { readonly data?: string },
 ): Promise<string> {
-  const folder = data ?? (environment.KAAS_DATA || "data");
+  const folder = data ?? (environment.KAAS_DATA || await defaultDataFolder());
   await checkFormat(folder);
   return folder;
 }

@@ -17,7 +17,7 @@ export function freeSpaceCommand(context: CommandContext) {
       "Free space in a data folder that is too full for brokers to start. Purges deleted topics, and all " +
         "snapshots except manual ones.",
     )
-    .option("--data <DIR>", "data folder (default: ./data; environment: KAAS_DATA)")
+    .option("--data <DIR>", "data folder (default: ./data or ./kaas-data; environment: KAAS_DATA)")
     .option("--delete-topic <NAME>", "also delete this topic, with all its records")
     .option("--yes", "do not ask for confirmation")
     .action(async ({ deleteTopic, yes, ...options }) => {

@@ -28,6 +28,7 @@ import { ProgressBar } from "../progress_bar.ts";
 import type { Terminal } from "../terminal.ts";
 import { sizeText, textTable } from "../text_table.ts";
 import { checkFormat } from "./data_folder.ts";
+import { defaultDataFolder } from "./default_folder.ts";
 
 interface Inspection extends PartitionInspection {
   readonly leader: { readonly nodeId: number; readonly epoch: number } | null;
@@ -37,7 +38,7 @@ export function inspectPartitionCommand(context: CommandContext, endWith: SetExi
   return new Command("inspect-partition")
     .description("Show segments, offsets and what a takeover would do, from file names and sizes alone.")
     .argument("<PARTITION>", "TOPIC/PARTITION, such as orders/3, or the path of a partition's folder")
-    .option("--data <DIR>", "data folder (default: ./data; environment: KAAS_DATA)")
+    .option("--data <DIR>", "data folder (default: ./data or ./kaas-data; environment: KAAS_DATA)")
     .option("--verify", "open the segments and the write-ahead log too, and check every batch")
     .option("--json", "print one JSON object instead of tables")
     .addHelpText("after", "\nExits with 1 when --verify finds corruption.")
@@ -65,7 +66,7 @@ async function folderOf(partition: string, dataFolder: string | undefined): Prom
   const key = parsePartitionKey(partition);
   const candidates: string[] = [];
   if (key !== null && !partition.startsWith("/")) {
-    candidates.push(`${dataFolder ?? "data"}/${key.topic}/${key.partition}`);
+    candidates.push(`${dataFolder ?? await defaultDataFolder()}/${key.topic}/${key.partition}`);
   }
   if (dataFolder === undefined || /^\.{0,2}\//.test(partition)) candidates.push(partition.replace(/(.)\/+$/, "$1"));
   for (const folder of candidates) {

@@ -16,7 +16,7 @@ import { usedDataFolderOf } from "./data_folder.ts";
 export function repairCommand({ terminal, environment, giveUp, confirm }: CommandContext) {
   return new Command("repair")
     .description("Repair damaged control files, and give up lost records, if brokers cannot restore them.")
-    .option("--data <DIR>", "data folder (default: ./data; environment: KAAS_DATA)")
+    .option("--data <DIR>", "data folder (default: ./data or ./kaas-data; environment: KAAS_DATA)")
     .option("--cluster-id <ID>", "the cluster id to restore, if the volume has lost it")
     .option("--yes", "do not ask for confirmation")
     .addHelpText("after", "\nExits with 1 if damage remains.")

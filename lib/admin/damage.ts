@@ -5,6 +5,7 @@ import { idFile } from "../cluster/topics/topic_store.ts";
 import { type Disk, ignoreDiskError } from "../volume/disk/disk.ts";
 import { listIfExists } from "../volume/disk/list_if_exists.ts";
 import { DELETED_FOLDER } from "../volume/layout.ts";
+import { topicFolders } from "../volume/own_entries.ts";
 
 /** Damaged files, and how to repair them. */
 export interface Damage {
@@ -19,13 +20,14 @@ export interface Damage {
 
 /** Yields the partitions that can be located, also those of deleted topics. @throws {DiskError} */
 export async function* partitionsOf(disk: Disk, folders: DataFolders) {
-  const foldersIn = async (path: string) => (await listIfExists(disk, path)).filter(({ isFolder }) => isFolder);
+  const foldersIn = async (path: string) =>
+    (await listIfExists(disk, path)).filter(({ isFolder }) => isFolder).map(({ name }) => name);
   for (const parent of [folders.home, `${folders.home}/${DELETED_FOLDER}`]) {
     const isDeleted = parent !== folders.home;
-    for (const { name: topic } of await foldersIn(parent)) {
+    for (const topic of isDeleted ? await foldersIn(parent) : await topicFolders(disk, parent)) {
       const topicId = (await idFile(disk, `${parent}/${topic}`).read()).value?.topicId;
       if (topicId === undefined) continue;
-      for (const { name: index } of await foldersIn(`${parent}/${topic}`)) {
+      for (const index of await foldersIn(`${parent}/${topic}`)) {
         const location = await folders.locate(`${parent}/${topic}/${index}`, topicId).catch(ignoreDiskError);
         if (location) yield { partition: `${topic}/${index}`, folder: location.directory, isDeleted };
       }

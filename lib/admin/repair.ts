@@ -25,6 +25,7 @@ import { makeDurableFolder } from "../volume/disk/durable_folder.ts";
 import { exists } from "../volume/disk/exists.ts";
 import { DamagedFileError, JsonFile, unfenced } from "../volume/disk/json_file.ts";
 import { clusterFolderOf, entryPath } from "../volume/layout.ts";
+import { topicFolders } from "../volume/own_entries.ts";
 import { Witness } from "../volume/state/witness.ts";
 import { type Damage, partitionsOf } from "./damage.ts";
 import { findWalDamage } from "./wal_damage.ts";
@@ -87,7 +88,7 @@ async function lostStateFiles({ disk, dataFolder }: Search): Promise<Damage[]> {
 
 async function lostTopicConfigs({ disk, dataFolder }: Search): Promise<Damage[]> {
   const damages: Damage[] = [];
-  for (const { name } of (await disk.list(dataFolder)).filter(({ isFolder }) => isFolder)) {
+  for (const name of await topicFolders(disk, dataFolder)) {
     const { value: id } = await idFile(disk, `${dataFolder}/${name}`).read();
     const file = configFile(disk, `${dataFolder}/${name}`);
     if (id === undefined || (!id.hasConfig && (await file.read()).kind === "missing")) continue;
@@ -159,8 +160,8 @@ async function lostPartitions({ disk, dataFolder: home }: Search): Promise<Damag
   if (!folders) return [];
   const counts = await assignedCounts(disk, home);
   const damages: Damage[] = [];
-  for (const { name: topic, isFolder } of await disk.list(home)) {
-    const topicId = isFolder ? (await idFile(disk, `${home}/${topic}`).read()).value?.topicId : undefined;
+  for (const topic of await topicFolders(disk, home)) {
+    const topicId = (await idFile(disk, `${home}/${topic}`).read()).value?.topicId;
     if (topicId === undefined) continue;
     const listed = (await disk.list(`${home}/${topic}`)).filter(({ isFolder }) => isFolder).map(({ name }) => name);
     const assigned = Array.from({ length: counts.get(topicId) ?? 0 }, (_, index) => String(index));

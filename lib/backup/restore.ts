@@ -12,12 +12,12 @@ import type { Clock, Random } from "../base/clock.ts";
 import { CommandFailure } from "../base/command_errors.ts";
 import { silentLogger } from "../base/observability/logger.ts";
 import { storedBrokerConfigs } from "../cluster/broker_config_store.ts";
-import { STANDBY_STATE } from "../cluster/controller/startup_checks.ts";
+import { refuseKafkaFolder, STANDBY_STATE } from "../cluster/controller/startup_checks.ts";
 import { clusterIdOf } from "../cluster/membership/cluster_id.ts";
 import { brokersFolder } from "../cluster/membership/membership.ts";
 import { backedUpOffsetsFile } from "../cluster/topics/backed_up_offsets.ts";
 import type { TopicDefinition } from "../cluster/topics/deleted_topics.ts";
-import { tombstoneOf, writeTopicFiles } from "../cluster/topics/topic_store.ts";
+import { makeTopicFolder, tombstoneOf, writeTopicFiles } from "../cluster/topics/topic_store.ts";
 import { overridesToJson, type TopicOverrides } from "../config/topic_config.ts";
 import { RemoteReader } from "../storage/remote/remote_reader.ts";
 import { folderOf, temporaryPath } from "../volume/disk/atomic_replace.ts";
@@ -25,10 +25,10 @@ import { type Disk, ignoreDiskError } from "../volume/disk/disk.ts";
 import { makeDurableFolder } from "../volume/disk/durable_folder.ts";
 import { exists } from "../volume/disk/exists.ts";
 import { unfenced } from "../volume/disk/json_file.ts";
-import { listIfExists } from "../volume/disk/list_if_exists.ts";
 import { createMarker } from "../volume/disk/marker_file.ts";
 import { unfitNames, unfitNameText } from "../volume/disk/unfit_names.ts";
 import { clusterFolderOf, STANDBY_FOLDER, UNFINISHED_RESTORE } from "../volume/layout.ts";
+import { ownNames, refuseTakenNames, removeOwnEntries } from "../volume/own_entries.ts";
 import type { Omissions, RecoveryPoint } from "./assessment.ts";
 import { type BackupState, backupStateFile, newBackupState } from "./backup_state.ts";
 import { beginGeneration, moveOffsetsBack } from "./generation.ts";
@@ -96,6 +96,7 @@ export async function restoreCluster(options: RestoreOptions): Promise<RestoreRe
   await begin(options, url, marker, attempt);
   const [unfit] = await unfitNames(disk, temporaryPath(disk, `${dataFolder}/names`), topics.map(({ name }) => name));
   if (unfit !== undefined) throw new CommandFailure(`${unfitNameText(unfit)}; restore to another volume`);
+  await refuseTakenNames(disk, dataFolder, topics.map(({ name }) => name));
   const pins = takeOver ? [] : [{ url, key: `pins/${attempt}`, backup }];
   const [pinProblem = null] = await renewPins(options, pins);
 
@@ -103,7 +104,7 @@ export async function restoreCluster(options: RestoreOptions): Promise<RestoreRe
   await source.writeClusterFiles(dataFolder);
   const { detachment, problem: generationProblem } = await beginGeneration(options, url);
   if (lacks.gaps.length > 0) await moveOffsetsBack(options, (topic, index) => source.endOfOlder(topic, index));
-  for (const { name } of topics) await disk.makeFolder(`${dataFolder}/${name}`, { parents: false });
+  await mapLimited(topics, PARTITIONS_AT_ONCE, (topic) => makeTopicFolder(disk, dataFolder, topic));
   const partitions = partitionsOf(topics);
   progress.expect(partitions.length);
   await mapLimited(partitions, PARTITIONS_AT_ONCE, async ({ topic, index }) => {
@@ -182,14 +183,13 @@ async function finishTopics(
   }).finally(() => remote.clear());
 }
 
-/** Returns what an unfinished restore has left beside its marker. @throws {CommandFailure} if there is anything else */
+/** Returns what an unfinished restore has left beside its marker. @throws {CommandFailure} if kaas has other files there */
 export async function requireEmpty(
   { disk, dataFolder, takeOver }: Pick<RestoreOptions, "disk" | "dataFolder" | "takeOver">,
 ): Promise<string[]> {
+  await refuseKafkaFolder(disk, dataFolder);
   const isStandbys = !takeOver && await exists(disk, `${dataFolder}/${STANDBY_STATE}`);
-  const names = (await listIfExists(disk, dataFolder)).map(({ name }) => name).filter((name) =>
-    isStandbys || name !== STANDBY_FOLDER
-  );
+  const names = (await ownNames(disk, dataFolder)).filter((name) => isStandbys || name !== STANDBY_FOLDER);
   // If a broker started just before the marker appeared, the files are that broker's, and must not be removed.
   const isUnfinished = names.includes(UNFINISHED_RESTORE) && !isStandbys &&
     !await exists(disk, brokersFolder(dataFolder));
@@ -210,5 +210,5 @@ async function begin(options: RestoreOptions, url: string, marker: string, attem
     await stores.delete(url, [`pins/${name}`]).catch(ignoreDiskError);
     await disk.remove(`${marker}/${name}`);
   }
-  for (const name of await requireEmpty(options)) await disk.remove(`${dataFolder}/${name}`, { recursive: true });
+  await removeOwnEntries(disk, dataFolder, await requireEmpty(options));
 }

@@ -53,7 +53,7 @@ import {
 import { type PackUse, trimPack, withTrimmedPacks } from "./repository/trimmed_packs.ts";
 import { Upload } from "./repository/upload.ts";
 import { SnapshotUpload, type UploadedSnapshot, type UploadResult } from "./snapshot_upload.ts";
-import { auditStubs, findStubs, moveStubs, type StubAudit } from "./volume_stubs.ts";
+import { auditStubs, findAllStubs, findStubs, moveStubs, type StubAudit } from "./volume_stubs.ts";
 
 const TRIMMED_AT_ONCE = 4;
 const READ_BACK_AT_ONCE = 2;
@@ -321,7 +321,7 @@ export class StoreWork {
   async auditStubs({ dataFolders, readPaths }: StubSelection): Promise<StubAudit> {
     const paths = new Set(readPaths);
     const isRead = (path: string): boolean => paths.has(path) || (dirname(path) !== path && isRead(dirname(path)));
-    return await auditStubs(await findStubs(this.machine.disk, dataFolders), (url) => this.#open(url), isRead);
+    return await auditStubs(await findAllStubs(this.machine.disk, dataFolders), (url) => this.#open(url), isRead);
   }
 
   /** See {@link planGc}. */
@@ -330,7 +330,7 @@ export class StoreWork {
     { dataFolders, ...basis }: GcBasis & { readonly dataFolders: readonly string[] },
     { cells }: SharedProgress,
   ): Promise<GcPlan> {
-    const stubs = await findStubs(this.machine.disk, dataFolders);
+    const stubs = await findAllStubs(this.machine.disk, dataFolders);
     return await planGc(await this.#openForWalk(url), { ...basis, stubs }, new SharedProgress(cells));
   }
 

@@ -10,6 +10,7 @@ import { type Stub, stubFile } from "../storage/remote/stub.ts";
 import { folderOf } from "../volume/disk/atomic_replace.ts";
 import { type Disk, type Entry, ignoreDiskError, ignoreGone, type ReadOnlyDisk } from "../volume/disk/disk.ts";
 import { Fence } from "../volume/fence.ts";
+import { ownEntries } from "../volume/own_entries.ts";
 import type { Repository } from "./repository/repository.ts";
 import type { Upload } from "./repository/upload.ts";
 
@@ -30,8 +31,21 @@ export interface StubAudit {
   readonly missing: string[];
 }
 
-/** Returns the stubs below these folders. @throws {DiskError} also if one of the folders is missing */
-export async function findStubs(disk: ReadOnlyDisk, folders: readonly string[]): Promise<FoundStub[]> {
+/** Returns the stubs in these data folders. @throws {DiskError} also if one of the folders is missing */
+export function findAllStubs(disk: ReadOnlyDisk, dataFolders: readonly string[]): Promise<FoundStub[]> {
+  return findStubs(disk, dataFolders, async (folder) => await ownEntries(disk, folder, await disk.list(folder)));
+}
+
+/**
+ * Returns the stubs below these folders.
+ * @param list returns the entries to search in one of `folders`
+ * @throws {DiskError} also if one of the folders is missing
+ */
+export async function findStubs(
+  disk: ReadOnlyDisk,
+  folders: readonly string[],
+  list = (folder: string): Promise<readonly Entry[]> => disk.list(folder),
+): Promise<FoundStub[]> {
   const found: FoundStub[] = [];
   const visit = async (folder: string, entries: readonly Entry[]): Promise<void> => {
     for (const { name, isFolder } of entries) {
@@ -41,7 +55,7 @@ export async function findStubs(disk: ReadOnlyDisk, folders: readonly string[]):
       if (content && content.kind !== "missing") found.push({ path, stub: content.value });
     }
   };
-  for (const folder of folders) await visit(folder, await disk.list(folder));
+  for (const folder of folders) await visit(folder, await list(folder));
   return found;
 }
 

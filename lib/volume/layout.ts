@@ -9,6 +9,9 @@
 /** Holds the cluster's state, in the first data folder. */
 export const CLUSTER_FOLDER = "__cluster";
 
+/** The file with a topic's id, in the topic's folder. */
+export const TOPIC_ID_NAME = ".topic-id.json";
+
 // The other names beside the topics describe this volume or unfinished work, and are not backed up.
 // No topic name contains an @ or a space.
 
@@ -36,6 +39,15 @@ export const FOLDER_IDENTITY = ".kaas-folder.json";
 export const UNFINISHED_IMPORT = "unfinished import";
 /** A folder that exists while a restore writes the data folder. */
 export const UNFINISHED_RESTORE = "unfinished restore";
+
+/** One of these is the first entry that kaas makes in a home folder, and no additional data folder has any. */
+export const HOME_NAMES: readonly string[] = [
+  CLUSTER_FOLDER,
+  STANDBY_FOLDER,
+  IMPORT_FOLDER,
+  UNFINISHED_IMPORT,
+  UNFINISHED_RESTORE,
+];
 
 /** What snapshots and backups do with an entry of the cluster folder. */
 type BackupRule =

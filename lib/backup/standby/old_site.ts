@@ -14,6 +14,7 @@ import { FolderResources } from "../../storage/log/resources.ts";
 import { PartitionLog } from "../../storage/partition_log.ts";
 import { withUnservedLog } from "../../storage/unserved_log.ts";
 import { exists } from "../../volume/disk/exists.ts";
+import { topicFolders } from "../../volume/own_entries.ts";
 import type { Assessment } from "../assessment.ts";
 import { type BackupState, backupStateFile, isSuperseded, promotionFile } from "../backup_state.ts";
 import { logKey } from "../increments/increment.ts";
@@ -86,9 +87,9 @@ export class OldSite {
   async #partitions(): Promise<OldPartition[]> {
     const { disk, dataFolder } = this.volume;
     const partitions: OldPartition[] = [];
-    for (const { name: topic, isFolder } of await disk.list(dataFolder)) {
+    for (const topic of await topicFolders(disk, dataFolder)) {
       const home = `${dataFolder}/${topic}`;
-      const topicId = isFolder && (await idFile(disk, home).readOrThrow())?.topicId;
+      const topicId = (await idFile(disk, home).readOrThrow())?.topicId;
       if (!topicId) continue;
       for (const { name } of (await disk.list(home)).filter(({ name }) => /^\d+$/.test(name))) {
         const { directory } = await this.folders.locate(`${home}/${name}`, topicId);

@@ -24,9 +24,9 @@ import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { exists } from "../../volume/disk/exists.ts";
 import { unfenced } from "../../volume/disk/json_file.ts";
-import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import type { Fence } from "../../volume/fence.ts";
 import { STANDBY_FOLDER, UNFINISHED_RESTORE } from "../../volume/layout.ts";
+import { ownNames, removeOwnEntries } from "../../volume/own_entries.ts";
 import type { Assessment, AssessmentQuery, PointChoice, RecoveryPoint } from "../assessment.ts";
 import { type BackupState, foundBackup, isRepositoryName, promotionFile } from "../backup_state.ts";
 import { findBackups } from "../catalog.ts";
@@ -327,11 +327,8 @@ class PromotedFolder {
     await this.save({ id: this.state.attempt!.id });
     // If a broker started just before the folder became a standby's, the files are that broker's, and must stay.
     if (await exists(disk, brokersFolder(dataFolder))) return;
-    for (const { name } of await listIfExists(disk, dataFolder)) {
-      const stays = name === STANDBY_FOLDER || (name === UNFINISHED_RESTORE && this.state.isRestore);
-      if (!stays) await disk.remove(`${dataFolder}/${name}`, { recursive: true });
-    }
-    await disk.syncFolder(dataFolder);
+    const stays = (name: string) => name === STANDBY_FOLDER || (name === UNFINISHED_RESTORE && this.state.isRestore);
+    await removeOwnEntries(disk, dataFolder, (await ownNames(disk, dataFolder)).filter((name) => !stays(name)));
   }
 }
 

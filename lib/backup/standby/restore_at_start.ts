@@ -13,6 +13,7 @@ import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { exists } from "../../volume/disk/exists.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { CLUSTER_FOLDER, clusterFolderOf, DELETED_FOLDER, UNFINISHED_RESTORE } from "../../volume/layout.ts";
+import { ownNames } from "../../volume/own_entries.ts";
 import { findBackups } from "../catalog.ts";
 import { StoreWork } from "../store_work.ts";
 import { drill, type PromotionOptions, type PromotionReport, restore } from "./promotion.ts";
@@ -44,7 +45,7 @@ export async function restoreAtStart(
   if (await isInterrupted(options)) return await run();
   // Check the URL before creating the marker, which makes the controllers exit.
   await findBackups(new StoreWork(options, options.access), url, id);
-  // Check again, since a broker may have started meanwhile. Once the marker exists, all other files may be removed.
+  // Check again, since a broker may have started meanwhile. Once the marker exists, kaas's other files may be removed.
   if (await stateOf(options) === "used") return null;
   await makeDurableFolder(disk, `${dataFolder}/${UNFINISHED_RESTORE}`);
   await sleep(clock, CONTROLLER_START_MS);
@@ -80,7 +81,7 @@ async function stateOf(folder: DataFolder): Promise<"unused" | "restoring" | "us
   const { disk, dataFolder } = folder;
   const namesIn = async (path: string) => (await listIfExists(disk, path)).map(({ name }) => name);
   const wasRestored = (await namesIn(clusterFolderOf(dataFolder))).includes("generation.json");
-  const names = await namesIn(dataFolder);
+  const names = await ownNames(disk, dataFolder);
   if (await hasBrokers(folder)) return "used";
   if (names.includes(UNFINISHED_RESTORE) || await isInterrupted(folder)) return "restoring";
   const hasData = names.some((name) => name !== CLUSTER_FOLDER && name !== DELETED_FOLDER) ||

@@ -4,12 +4,14 @@ import { basename } from "node:path";
 import { ACCEPT_DATA_LOSS } from "../../base/advice.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
 import { counted } from "../../base/counted.ts";
+import { refuseKafkaFolder } from "../../cluster/controller/startup_checks.ts";
 import { idFile } from "../../cluster/topics/topic_store.ts";
 import { parseSegmentFileName, stemOfFile } from "../../partition_state.ts";
 import { type Disk, ignoreDiskError, ignoreGone } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { CLUSTER_FOLDER, DELETED_FOLDER, STANDBY_FOLDER } from "../../volume/layout.ts";
+import { ownNames, removeOwnEntries, topicFolders } from "../../volume/own_entries.ts";
 import { isRepositoryName } from "../backup_state.ts";
 import { findBackups } from "../catalog.ts";
 import { mirroredPrefix } from "../repository/mirror.ts";
@@ -86,9 +88,7 @@ async function forgetRepository(volume: StandbyVolume): Promise<void> {
 
 async function firstState(options: StandbyFolderOptions): Promise<StandbyState> {
   const { disk, dataFolder } = options;
-  const names = (await listIfExists(disk, dataFolder)).map(({ name }) => name).filter((name) =>
-    name !== STANDBY_FOLDER
-  );
+  const names = (await ownNames(disk, dataFolder)).filter((name) => name !== STANDBY_FOLDER);
   if (names.includes(CLUSTER_FOLDER)) {
     const site = await OldSite.open(options, options.url);
     await options.requireStopped();
@@ -97,6 +97,7 @@ async function firstState(options: StandbyFolderOptions): Promise<StandbyState> 
     return { url: site.url, isRewinding: true, otherFolders: await site.otherFolders() };
   }
   if (names.length > 0) throw new CommandFailure(`${dataFolder} is not empty`);
+  await refuseKafkaFolder(disk, dataFolder);
   const url = await findBackups(new StoreWork(options, options.access), options.url);
   if (isRepositoryName(basename(url))) return { url };
   throw new CommandFailure(
@@ -129,20 +130,15 @@ async function reportRemovals(volume: StandbyVolume): Promise<void> {
  */
 async function rewind(volume: StandbyVolume, otherFolders: readonly string[]): Promise<void> {
   const { disk, dataFolder } = volume;
-  for (const folder of otherFolders) {
-    const own = (await listIfExists(disk, folder)).filter(({ name, isFolder }) => isFolder || name.startsWith("."));
-    for (const { name } of own) await disk.remove(`${folder}/${name}`, { recursive: true });
-    if (own.length > 0) await disk.syncFolder(folder);
-  }
+  for (const folder of otherFolders) await removeOwnEntries(disk, folder, await ownNames(disk, folder));
   /** Each inode is adopted only once: a cloned topic shares files with its source, and the mirror writes in place. */
   const inMirror = (await disk.list(mirrorFolder(volume))).filter(({ isFile }) => isFile);
   const adopted = new Set(
     await Array.fromAsync(inMirror, ({ name }) => identityOf(disk, `${mirrorFolder(volume)}/${name}`)),
   );
-  for (const { name, isFolder } of await disk.list(dataFolder)) {
+  for (const name of await topicFolders(disk, dataFolder)) {
     const folder = `${dataFolder}/${name}`;
-    if (name === STANDBY_FOLDER || !(isFolder || name.startsWith("."))) continue;
-    const topicId = isFolder && (await idFile(disk, folder).read()).value?.topicId;
+    const topicId = (await idFile(disk, folder).read()).value?.topicId;
     for (const partition of topicId ? await disk.list(folder) : []) {
       for (const { name } of partition.isFolder ? await disk.list(`${folder}/${partition.name}`) : []) {
         if (parseSegmentFileName(name)?.suffix !== "log") continue;
@@ -156,9 +152,12 @@ async function rewind(volume: StandbyVolume, otherFolders: readonly string[]): P
         );
       }
     }
-    await disk.remove(folder, { recursive: true });
   }
-  await disk.syncFolder(dataFolder);
+  await removeOwnEntries(
+    disk,
+    dataFolder,
+    (await ownNames(disk, dataFolder)).filter((name) => name !== STANDBY_FOLDER),
+  );
 }
 
 async function identityOf(disk: Disk, path: string): Promise<string> {

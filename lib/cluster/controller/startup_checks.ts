@@ -71,13 +71,18 @@ export async function refuseKafkaFolders({ disk, logger, config }: Setup): Promi
  * @throws {CommandFailure}
  */
 export async function refuseForeignFolder(disk: ReadOnlyDisk, folder: string): Promise<string | null> {
-  const stat = (path: string) => disk.stat(path).catch(() => null);
-  if (await stat(`${folder}/${UNFINISHED_IMPORT}`) !== null) {
+  if (await disk.stat(`${folder}/${UNFINISHED_IMPORT}`).catch(() => null) !== null) {
     throw new CommandFailure(
-      `the import into ${folder} has not finished; if it has failed, empty the folder and repeat it`,
+      `the import into ${folder} has not finished; if it has failed, remove what it wrote and repeat it`,
     );
   }
   await refuseUnfinishedRestore(disk, folder);
+  return await refuseKafkaFolder(disk, folder);
+}
+
+/** Like {@link refuseForeignFolder}, but only for Kafka's use. @throws {CommandFailure} */
+export async function refuseKafkaFolder(disk: ReadOnlyDisk, folder: string): Promise<string | null> {
+  const stat = (path: string) => disk.stat(path).catch(() => null);
   // Match files only: a topic may be named `meta.properties`.
   if ((await stat(`${folder}/meta.properties`))?.isFolder !== false) return null;
   const problem = `${folder} is a log folder of Apache Kafka: copy its topics to a new folder with ` +

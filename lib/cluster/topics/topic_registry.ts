@@ -175,8 +175,10 @@ export class Topics {
   async reload(name: string): Promise<void> {
     let lacksConfig = false;
     const needsRepair = await this.#access.run(collisionKey(name), async () => {
-      const stored = await this.#options.store.peekTopic(name, "current");
-      if (stored === "no id" || (stored !== null && this.#layoutOf(stored).missing.length > 0)) return true;
+      const found = await this.#options.store.peekTopic(name, "current");
+      if (found === "no id") return true;
+      const stored = await this.#unlessCopy(found);
+      if (stored !== null && this.#layoutOf(stored).missing.length > 0) return true;
       const config = stored && this.#lostConfigOf(stored);
       lacksConfig = config !== null;
       await this.#adopt(name, stored && config ? { ...stored, config } : stored);
@@ -255,7 +257,7 @@ export class Topics {
   /** Rereads a topic under the lock, creates the partitions that a crash left out, and restores lost settings. */
   async #reloadLocked(fence: ChangeFence, name: string): Promise<void> {
     const { store, logger } = this.#options;
-    const stored = await store.readTopic(fence, name);
+    const stored = await this.#unlessCopy(await store.readTopic(fence, name));
     const missing = stored === null ? [] : this.#layoutOf(stored).missing;
     if (stored !== null && missing.length > 0) {
       logger.warn("creating missing partitions", { topic: name, partitions: missing.join(", ") });
@@ -270,6 +272,10 @@ export class Topics {
       });
     }
     await this.#adopt(name, config ? { ...stored, config } : stored);
+  }
+
+  async #unlessCopy(stored: StoredTopic | null): Promise<StoredTopic | null> {
+    return stored && await this.#options.store.isCopy(stored, this.#byId.get(stored.topicId)) ? null : stored;
   }
 
   /** Returns the settings that a topic had, if their files are gone. kaas never removes them. */
@@ -476,7 +482,9 @@ export class Topics {
   async #refusalIfTaken(fence: ChangeFence, name: string): Promise<Refusal | null> {
     const key = collisionKey(name);
     const entries = await fence.listDataFolder();
-    const isTaken = await this.#options.store.isTaken(name);
+    // Only the listing shows a link that leads nowhere, or to a place that may not be read.
+    const isOddEntry = entries.some((entry) => entry.isFile === entry.isFolder && entry.name === name);
+    const isTaken = isOddEntry || await this.#options.store.isTaken(name);
     if (isTaken || this.#byName.has(name) || this.#inDoubt.has(name)) await this.#reloadLocked(fence, name);
     const alike = key.includes("_")
       ? entries.filter((entry) => entry.name.length === name.length && collisionKey(entry.name) === key)

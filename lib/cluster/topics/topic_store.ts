@@ -15,6 +15,7 @@
  * - Every change holds the change lock and first checks the topic id. New folders are prepared without the lock.
  * - Only folders marked as being created or deleted are ever removed.
  * - A folder serves only the topic with exactly its name, also on a volume that ignores case or a final dot.
+ * - A folder that may not be read is passed over, unless it is known to be a topic; see `own_entries.ts`.
  * - No name is longer than 255 bytes.
  */
 
@@ -34,7 +35,15 @@ import { DamagedFileError, JsonFile } from "../../volume/disk/json_file.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { isDoubtfulName, unfitNames } from "../../volume/disk/unfit_names.ts";
 import { Fence, LEADER_ROLE } from "../../volume/fence.ts";
-import { CLUSTER_FOLDER, clusterPath, COPY_NAME, DELETED_FOLDER, importedTopicsFolder } from "../../volume/layout.ts";
+import {
+  CLUSTER_FOLDER,
+  clusterPath,
+  COPY_NAME,
+  DELETED_FOLDER,
+  importedTopicsFolder,
+  TOPIC_ID_NAME,
+} from "../../volume/layout.ts";
+import { showsForeign } from "../../volume/own_entries.ts";
 import type { ChangeFence } from "../../volume/state/change_lock.ts";
 import { restoreCopies } from "../../volume/state/state_file.ts";
 import { Witness } from "../../volume/state/witness.ts";
@@ -87,7 +96,6 @@ export interface TopicStoreOptions extends DeletedTopicsOptions {
   readonly folders: DataFolders | undefined;
 }
 
-const ID_NAME = ".topic-id.json";
 const CONFIG_NAME = ".config.json";
 const DELETING_NAME = ".deleting";
 const TOMBSTONE_PREFIX = "deleted-topic-";
@@ -135,6 +143,8 @@ export class FolderTopicStore {
   #busy = new Set<string>();
   /** The names of the folders in which {@link DELETING_NAME} was seen. */
   readonly #deleting = new Set<string>();
+  /** The folders that were logged as ignored. */
+  readonly #ignored = new Set<string>();
   #ignoresCase: boolean | undefined;
   #removals = new Set<Promise<void>>();
 
@@ -157,7 +167,35 @@ export class FolderTopicStore {
       });
       return topic === "no id" ? await this.locked(name, (fence) => this.readTopic(fence, name)) : topic;
     });
-    return found.filter((topic) => topic !== null);
+    const topics = found.filter((topic) => topic !== null);
+    const copies = new Set<StoredTopic>();
+    for (const alike of Map.groupBy(topics, ({ topicId }) => topicId).values()) {
+      if (alike.length === 1) continue;
+      const assigned = (await readAssigned(disk, dataFolder))?.topics ?? [];
+      const original = alike.find(({ name }) => assigned.some((one) => one.name === name)) ?? alike[0];
+      for (const topic of alike) if (await this.isCopy(topic, original)) copies.add(topic);
+    }
+    return topics.filter((topic) => !copies.has(topic));
+  }
+
+  /** Returns whether a folder is a copy of, or a link to, the folder of `original`, which has the same topic id. */
+  async isCopy({ name }: TopicIdentity, original: TopicIdentity | undefined): Promise<boolean> {
+    if (original === undefined || original.name === name || !await this.isPresent(original)) return false;
+    this.#ignore(name, `it has the id of topic ${original.name}`);
+    return true;
+  }
+
+  /** Returns null, for no topic, if the error shows that the folder is another user's. @throws `error` otherwise */
+  async #nullIfForeign(name: string, error: unknown): Promise<null> {
+    if (!await showsForeign(this.#options.disk, this.#options.dataFolder, name, error)) throw error;
+    this.#ignore(name, "permission is denied, and the cluster has no such topic");
+    return null;
+  }
+
+  #ignore(name: string, reason: string): void {
+    const { dataFolder, logger } = this.#options;
+    if (!this.#ignored.has(name)) logger.warn("folder ignored", { folder: `${dataFolder}/${name}`, reason });
+    this.#ignored.add(name);
   }
 
   /** Returns whether an import has an unpublished copy of a topic with this name, or with a colliding one. */
@@ -521,7 +559,7 @@ export class FolderTopicStore {
       return { name, ...id.value, config: content.kind === "damaged" ? null : content.value, partitions };
     } catch (error) {
       if (error instanceof DiskError && error.kind === "not-found") return null;
-      throw error;
+      return await this.#nullIfForeign(name, error);
     }
   }
 
@@ -545,8 +583,12 @@ export class FolderTopicStore {
       await settings.write(fence, overridesToJson(KEEP_RECORDS));
     }
     const topicId = assigned ?? random.uuid();
+    try {
+      await file.write(fence, { topicId });
+    } catch (error) {
+      return await this.#nullIfForeign(name, error);
+    }
     logger.warn("topic has no valid id file; writing one", { topic: name, topicId, restored: assigned !== null });
-    await file.write(fence, { topicId });
     return await this.readTopic(fence, name);
   }
 
@@ -690,6 +732,14 @@ function topicFiles(disk: Disk, folder: string, { topicId, replicationFactor = 1
   ];
 }
 
+/** Makes a topic's folder, which has its id from the start. Sync the data folder afterwards. @throws {DiskError} */
+export async function makeTopicFolder(disk: Disk, dataFolder: string, { name, topicId }: TopicIdentity): Promise<void> {
+  const staging = `${dataFolder}/${DELETED_FOLDER}/${NEW_PREFIX}${topicId}`;
+  await disk.makeFolder(staging);
+  await writeTopicFiles(disk, staging, { topicId });
+  await disk.rename(staging, `${dataFolder}/${name}`);
+}
+
 /** Returns the witness of a topic's deletion. */
 export function tombstoneOf(disk: Disk, dataFolder: string, topicId: string): Witness {
   return new Witness(disk, dataFolder, `${TOMBSTONE_PREFIX}${topicId}`);
@@ -697,7 +747,7 @@ export function tombstoneOf(disk: Disk, dataFolder: string, topicId: string): Wi
 
 /** Returns the file with the id of the topic in `folder`. */
 export function idFile(disk: Disk, folder: string): JsonFile<z.infer<typeof idSchema>> {
-  return new JsonFile(disk, `${folder}/${ID_NAME}`, idSchema.parse, { hasCopy: true });
+  return new JsonFile(disk, `${folder}/${TOPIC_ID_NAME}`, idSchema.parse, { hasCopy: true });
 }
 
 /** Returns the file with the overrides of the topic in `folder`. */

@@ -19,6 +19,7 @@ import { DiskError, ignoreDiskError, type ReadOnlyDisk } from "../../volume/disk
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { Fence } from "../../volume/fence.ts";
 import { DELETED_FOLDER } from "../../volume/layout.ts";
+import { topicFolders } from "../../volume/own_entries.ts";
 import type { Platform } from "../../volume/platform.ts";
 import type { HandleBudget } from "../segment/handle_budget.ts";
 import { SegmentFile } from "../segment/segment_file.ts";
@@ -250,8 +251,9 @@ async function isPointedTo(disk: ReadOnlyDisk, dataFolder: string, walId: string
   const foldersIn = async (folder: string) =>
     (await listIfExists(disk, folder)).filter(({ isFolder }) => isFolder).map(({ name }) => `${folder}/${name}`);
   // Deleting a topic moves it into `DELETED_FOLDER`. Search there last, so that a topic moved meanwhile is found.
-  for (const parent of [dataFolder, `${dataFolder}/${DELETED_FOLDER}`]) {
-    for (const topic of await foldersIn(parent)) {
+  const present = async () => (await topicFolders(disk, dataFolder)).map((name) => `${dataFolder}/${name}`);
+  for (const topics of [present, () => foldersIn(`${dataFolder}/${DELETED_FOLDER}`)]) {
+    for (const topic of await topics()) {
       for (const partition of await foldersIn(topic)) {
         const state = partitionStateOf((await listIfExists(disk, partition)).map(({ name }) => ({ name, size: 0 })));
         if (neededWals(state).some((pointer) => pointer.walId === walId)) return true;

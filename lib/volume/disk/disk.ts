@@ -37,7 +37,7 @@ export class DiskError extends Error {
   }
 }
 
-/** One name in a folder. */
+/** One name in a folder. It is both file and folder if permission to find its type is denied. */
 export interface Entry {
   readonly name: string;
   readonly isFile: boolean;

@@ -357,14 +357,16 @@ function renameOnWindows(from: string, to: string): Promise<void> {
 
 /**
  * Finds the type of a symbolic link, or of an entry whose type the listing lacks: Deno hides a failure to look it up. A
- * dangling link is neither file nor folder.
+ * dangling link is neither file nor folder. A link that may not be followed is both, so that those who need it get the
+ * error, and no others.
  */
 async function entryByStat(folder: string, name: string): Promise<Entry> {
   try {
     const { isFile, isDirectory } = await Deno.stat(`${folder}/${name}`);
     return { name, isFile, isFolder: isDirectory };
   } catch (error) {
-    if (asDiskError("stat", name, error).kind !== "not-found") throw error;
-    return { name, isFile: false, isFolder: false };
+    const { kind } = asDiskError("stat", name, error);
+    if (kind !== "not-found" && kind !== "permission") throw error;
+    return { name, isFile: kind === "permission", isFolder: kind === "permission" };
   }
 }

@@ -6,6 +6,7 @@ import { DiskError, type DiskErrorKind } from "./disk.ts";
 const KINDS: Readonly<Record<string, DiskErrorKind>> = {
   ENOENT: "not-found",
   ENOTDIR: "not-found",
+  ELOOP: "not-found", // like a dangling link, a loop of links leads nowhere
   EEXIST: "exists",
   ENOSPC: "no-space",
   EDQUOT: "no-space",
@@ -42,10 +43,10 @@ export function systemCodeOf(error: unknown): string | null {
 /** Wraps the error of a file operation in a {@link DiskError}. */
 export function asDiskError(operation: string, path: string, error: unknown): DiskError {
   if (error instanceof DiskError) return error;
-  // Deno opens pipes and devices only with all permissions. Replace its message, which advises `--allow-all`.
+  // Deno opens such paths only with all permissions. Replace its message, which advises `--allow-all`.
   if (error instanceof Deno.errors.NotCapable && error.message.includes("--allow-all")) {
     return new DiskError("permission", operation, path, {
-      cause: new Error("expected a regular file, not a pipe or device"),
+      cause: new Error("Deno's sandbox refuses all paths below /dev, /proc and /sys, and any pipe or device"),
     });
   }
   if (systemCodeOf(error) === "EREMOTEIO") return new DiskError("io", operation, path, { cause: new Error(REMOTE_IO) });

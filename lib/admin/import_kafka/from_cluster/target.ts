@@ -13,6 +13,7 @@ import { readEntry } from "../../../coordinator/groups/group_store.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
 import { CLIENT_BACKOFF } from "../../../network/client/leaders.ts";
 import { listIfExists } from "../../../volume/disk/list_if_exists.ts";
+import { topicFolders } from "../../../volume/own_entries.ts";
 import { type BrokerPolicy, policyOf } from "../../operations/acls.ts";
 import { type BrokerSettings, describeBrokerConfigs } from "../../operations/configs.ts";
 import { servedBrokers } from "../../operations/served_cluster.ts";
@@ -73,7 +74,7 @@ export async function readTarget(
       if (stored?.kind === "offset") offsets.set(positionKey(stored.groupId, stored), Number(stored.offset.offset));
     }
   }
-  const topics = (await foldersIn(dataFolder)).filter(isTopicFolderName);
+  const topics = (await topicFolders(disk, dataFolder)).filter(isTopicFolderName);
   const running = client && { client, brokers: await readBrokers(client, clock) };
   return { running, topics, groups, shareGroups, offsets };
 }

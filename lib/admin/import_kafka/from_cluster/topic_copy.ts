@@ -35,9 +35,10 @@ import { makeDurableFolder } from "../../../volume/disk/durable_folder.ts";
 import { exists } from "../../../volume/disk/exists.ts";
 import { JsonFile } from "../../../volume/disk/json_file.ts";
 import { listIfExists } from "../../../volume/disk/list_if_exists.ts";
-import { Fence } from "../../../volume/fence.ts";
 import { unfitNames, unfitNameText } from "../../../volume/disk/unfit_names.ts";
+import { Fence } from "../../../volume/fence.ts";
 import { COPY_NAME, importedTopicsFolder } from "../../../volume/layout.ts";
+import { topicFolders } from "../../../volume/own_entries.ts";
 import { ImportError } from "../outcome.ts";
 import { PartitionCopy, savedPartition } from "./partition_copy.ts";
 import { ProducerIdMap } from "./producer_ids.ts";
@@ -202,6 +203,7 @@ export function isSameTopic(
 export async function standingsOf(volume: Volume, names: readonly string[]): Promise<Map<string, Standing>> {
   const { disk, dataFolder } = volume;
   const present = new Map((await listIfExists(disk, dataFolder)).map(({ name }) => [collisionKey(name), name]));
+  const topics = new Set(await topicFolders(disk, dataFolder));
   const parent = await exists(disk, dataFolder) ? dataFolder : dirname(dataFolder);
   const unfit = new Set(await unfitNames(disk, temporaryPath(disk, `${parent}/names`), names));
   const standingOf = async (name: string): Promise<Standing> => {
@@ -210,6 +212,7 @@ export async function standingsOf(volume: Volume, names: readonly string[]): Pro
     if (problem !== null) return refused(`${problem}; leave it out with --exclude`);
     const taken = present.get(collisionKey(name));
     if (taken === undefined) return { kind: "free" };
+    if (!topics.has(taken)) return refused(`${dataFolder}/${taken} is in the way; move it, or use --exclude`);
     const topicId = (await idFile(disk, `${dataFolder}/${taken}`).read()).value?.topicId;
     const publication = topicId && (await publicationFile(disk, folderOf(volume, name), topicId).read()).value;
     if (publication) return { kind: "published", publication };

@@ -10,6 +10,7 @@
 import type { Clock, Random } from "../../../base/clock.ts";
 import { isRefusal } from "../../../base/errors.ts";
 import { silentLogger } from "../../../base/observability/logger.ts";
+import { refuseKafkaFolder } from "../../../cluster/controller/startup_checks.ts";
 import { clusterIdOf, uuidText } from "../../../cluster/membership/cluster_id.ts";
 import { isInternalTopic, OFFSETS_TOPIC, topicNameProblem } from "../../../cluster/topics/topic_name.ts";
 import { writeTopicFiles } from "../../../cluster/topics/topic_store.ts";
@@ -28,9 +29,9 @@ import { temporaryPath } from "../../../volume/disk/atomic_replace.ts";
 import { createClaim } from "../../../volume/disk/claim.ts";
 import type { Disk } from "../../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../../volume/disk/durable_folder.ts";
-import { listIfExists } from "../../../volume/disk/list_if_exists.ts";
 import { unfitNames, unfitNameText } from "../../../volume/disk/unfit_names.ts";
 import { clusterFolderOf, UNFINISHED_IMPORT } from "../../../volume/layout.ts";
+import { ownNames, refuseTakenNames } from "../../../volume/own_entries.ts";
 import { GroupJournals } from "../group_journals.ts";
 import { ImportError, type ImportReport } from "../outcome.ts";
 import { type Commit, committingProducers, readCommits } from "./coordinator_state.ts";
@@ -71,7 +72,8 @@ export async function importFolders(options: ImportOptions): Promise<ImportRepor
 }
 
 async function assertEmpty({ disk, dataFolder }: ImportOptions, marker?: string): Promise<void> {
-  if ((await listIfExists(disk, dataFolder)).some(({ name }) => name !== marker)) {
+  await refuseKafkaFolder(disk, dataFolder);
+  if ((await ownNames(disk, dataFolder)).some((name) => name !== marker)) {
     throw new ImportError(`${dataFolder} is not empty; an import from folders makes a new data folder`);
   }
 }
@@ -107,6 +109,7 @@ class Import {
     }
     if (logs.has("__share_group_state")) this.#readContext.note("Not imported: share groups.");
 
+    await refuseTakenNames(disk, dataFolder, logs.keys());
     const marker = `${dataFolder}/${UNFINISHED_IMPORT}`;
     await makeDurableFolder(disk, dataFolder);
     if (!await createClaim(disk, marker)) throw new ImportError(`another import writes to ${dataFolder}`);

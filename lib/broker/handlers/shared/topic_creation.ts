@@ -2,6 +2,7 @@
 
 import { type Clock, within } from "../../../base/clock.ts";
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../../base/errors.ts";
+import { brokerIdOf } from "../../../cluster/membership/worker_ids.ts";
 import { type PlanContext, planTopic, type TopicSpec } from "../../../cluster/topics/topic_plan.ts";
 import type { Topic } from "../../../cluster/topics/topic_registry.ts";
 import type { Access } from "../../../security/authorization/authorizer.ts";
@@ -31,6 +32,23 @@ export function createTopic(
     const plan = planTopic(spec, planContext(broker));
     return isRefusal(plan) ? plan : quota.take(plan.partitionCount) ?? plan;
   }, timeoutMs);
+}
+
+/** Creates those topics that do not exist, and logs each failure. */
+export async function createMissingTopics(
+  broker: Pick<Broker, "cluster" | "config" | "topics" | "logger">,
+  specs: readonly TopicSpec[],
+): Promise<void> {
+  await Promise.all(
+    specs.filter(({ name }) => broker.topics.get(name) === undefined).map(async (spec) => {
+      // The other brokers of a compose file may not have started yet. The factor does not affect durability.
+      const brokerCount = new Set(broker.cluster.registeredIds().map(brokerIdOf)).size;
+      const replicationFactor = Math.min(spec.replicationFactor, Math.max(1, brokerCount));
+      const created = await createTopic(broker, { ...spec, replicationFactor });
+      if (!isRefusal(created) || created.errorCode === ErrorCode.TOPIC_ALREADY_EXISTS) return;
+      broker.logger.error("topic could not be created", { topic: spec.name, reason: created.message });
+    }),
+  );
 }
 
 /** Returns the topic, creating it with the broker's defaults if it does not exist. */

@@ -1,0 +1,106 @@
+/**
+ * Tells kaas's entries in a data folder from those of other programs, which kaas must neither fail on nor remove.
+ * Whatever walks or empties a data folder starts from {@link ownEntries}.
+ *
+ * Invariant: a folder that the assignment names is a topic, even if it cannot be read. Its errors reach the caller, so
+ * that it is never taken for deleted.
+ */
+
+import * as z from "zod";
+import { mapLimited } from "../base/async/map_limited.ts";
+import { CommandFailure } from "../base/command_errors.ts";
+import { type Disk, DiskError, type Entry, ignoreGone, type ReadOnlyDisk } from "./disk/disk.ts";
+import { JsonFile } from "./disk/json_file.ts";
+import { listIfExists } from "./disk/list_if_exists.ts";
+import { BALLAST_PREFIX, clusterPath, DELETED_FOLDER, FOLDER_IDENTITY, HOME_NAMES, TOPIC_ID_NAME } from "./layout.ts";
+
+const READ_AT_ONCE = 16;
+const FIXED_NAMES = new Set([...HOME_NAMES, DELETED_FOLDER, FOLDER_IDENTITY]);
+const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
+const assignmentSchema = z.object({ topics: z.array(z.object({ name: z.string() })) });
+
+/** Returns whether only kaas gives this name to an entry of a data folder. */
+export function isReservedName(name: string): boolean {
+  return FIXED_NAMES.has(name) || name.startsWith(BALLAST_PREFIX) || /^\..+@kaas$/.test(name);
+}
+
+/**
+ * Returns kaas's entries in any data folder, sorted by name.
+ * @param listed the folder's entries; by default they are read, and a missing folder has none
+ * @throws {DiskError}
+ */
+export async function ownEntries(disk: ReadOnlyDisk, dataFolder: string, listed?: readonly Entry[]): Promise<Entry[]> {
+  const entries = listed ?? await listIfExists(disk, dataFolder);
+  // An additional data folder names its topics by their ids.
+  const isHome = entries.some(({ name }) => HOME_NAMES.includes(name));
+  let assigned: Promise<ReadonlySet<string> | null> | undefined;
+  const areOwn = await mapLimited(entries, READ_AT_ONCE, async ({ name, isFolder }) => {
+    if (isReservedName(name)) return true;
+    if (!isFolder) return false;
+    if (!isHome && UUID.test(name)) return true;
+    const inside = await disk.list(`${dataFolder}/${name}`).catch((error) =>
+      isDenied(error) ? null : ignoreGone(error)
+    );
+    if (inside?.some((entry) => entry.name.startsWith(TOPIC_ID_NAME))) return true;
+    return (await (assigned ??= assignedNames(disk, dataFolder)))?.has(name) ?? inside === null;
+  });
+  return entries.filter((_, at) => areOwn[at]);
+}
+
+/** Returns the names of {@link ownEntries}. @throws {DiskError} */
+export async function ownNames(disk: ReadOnlyDisk, dataFolder: string): Promise<string[]> {
+  return (await ownEntries(disk, dataFolder)).map(({ name }) => name);
+}
+
+/** Returns the names of the topics' folders, also of those that were set aside. @throws {DiskError} */
+export async function topicFolders(disk: ReadOnlyDisk, dataFolder: string): Promise<string[]> {
+  return (await ownNames(disk, dataFolder)).filter((name) => !isReservedName(name));
+}
+
+/** Returns whether `error`, from a use of the entry `name`, shows that it is another user's. @throws {DiskError} */
+export async function showsForeign(
+  disk: ReadOnlyDisk,
+  dataFolder: string,
+  name: string,
+  error: unknown,
+): Promise<boolean> {
+  return isDenied(error) && (await assignedNames(disk, dataFolder))?.has(name) === false;
+}
+
+/** Checks that nothing has the names of topics that are about to be written. @throws {CommandFailure} @throws {DiskError} */
+export async function refuseTakenNames(disk: ReadOnlyDisk, dataFolder: string, names: Iterable<string>): Promise<void> {
+  const wanted = new Set(Array.from(names, (name) => name.toLowerCase()));
+  const taken = (await listIfExists(disk, dataFolder)).find(({ name }) => wanted.has(name.toLowerCase()));
+  if (taken) throw new CommandFailure(`${dataFolder}/${taken.name} has the name of a topic; move it away`);
+}
+
+/**
+ * Durably removes these of a data folder's own entries. After a crash, {@link ownEntries} has all that is left of them.
+ * @throws {DiskError}
+ */
+export async function removeOwnEntries(disk: Disk, dataFolder: string, names: readonly string[]): Promise<void> {
+  if (names.length === 0) return;
+  const deleted = `${dataFolder}/${DELETED_FOLDER}`;
+  // A half-removed topic may lack its id, so it must not stay under its name.
+  await disk.remove(deleted, { recursive: true }).catch(ignoreGone);
+  await disk.makeFolder(deleted, { parents: false });
+  await disk.syncFolder(dataFolder);
+  for (const name of names) if (!isReservedName(name)) await disk.rename(`${dataFolder}/${name}`, `${deleted}/${name}`);
+  await disk.syncFolder(deleted);
+  await disk.syncFolder(dataFolder);
+  for (const name of new Set([...names.filter(isReservedName), DELETED_FOLDER])) {
+    await disk.remove(`${dataFolder}/${name}`, { recursive: true });
+  }
+  await disk.syncFolder(dataFolder);
+}
+
+/** Returns the topics in the assignment; null if that is damaged, so that any folder may be a topic. */
+async function assignedNames(disk: ReadOnlyDisk, dataFolder: string): Promise<ReadonlySet<string> | null> {
+  const file = new JsonFile(disk, clusterPath(dataFolder, "assignment.json"), assignmentSchema.parse);
+  const { kind, value } = await file.read();
+  return kind === "damaged" ? null : new Set(value?.topics.map(({ name }) => name));
+}
+
+function isDenied(error: unknown): boolean {
+  return error instanceof DiskError && error.kind === "permission";
+}

@@ -1,0 +1,41 @@
+/** The npm package under the other package managers, with their default settings. */
+
+import assert from "node:assert/strict";
+import { installedFolder } from "../../support/clients/toolchain.ts";
+import { NpmProject } from "../../support/processes/npm_package.ts";
+
+const node = installedFolder("node");
+
+/** For each manager: how it installs, runs Node.js, and runs a package's command. */
+const managers = {
+  pnpm: { add: "pnpm add --ignore-scripts --store-dir ../store", node: "node", exec: "pnpm exec" },
+  yarn: { add: "touch yarn.lock; yarn add", node: "yarn node", exec: "yarn" },
+};
+
+const library = `require("kaas/testing").startKaas().then(async (kaas) => {
+  console.log(typeof kaas.bootstrap);
+  await kaas.stop();
+})`;
+
+Deno.test("The npm package works as a library and as a command", { ignore: node === null }, async (t) => {
+  using project = await NpmProject.install("");
+  await project.says(
+    `rm -r node_modules package*.json; mv kaas-*.tgz kaas.tgz
+    npm install --prefix tools --prefer-offline --no-audit --no-fund pnpm@12.31.0 @yarnpkg/cli-dist@4.19.0`,
+  );
+  for (const [name, manager] of Object.entries(managers)) {
+    const says = (script: string) =>
+      project.says(`registry=$(npm config get registry); host=\${registry#*//}
+        export PATH="${node}:$PWD/tools/node_modules/.bin:$PATH" YARN_GLOBAL_FOLDER="$PWD/cache" \\
+          YARN_NPM_REGISTRY_SERVER=\${registry%/} YARN_UNSAFE_HTTP_WHITELIST=\${host%%[:/]*} pnpm_config_registry=$registry
+        mkdir -p ${name}; cd ${name}; ${script}`);
+    await t.step(`with ${name}`, async () => {
+      await says(`echo {} >package.json; ${manager.add} kaas@file:../kaas.tgz`);
+      assert.equal(await says(`${manager.node} -e '${library}'`), "string\n");
+      // The pipe ends only when the broker has.
+      const log = await says(`(echo $BASHPID; exec ${manager.exec} kaas broker --listen localhost:0) |
+        { read pid; grep -q 'broker started'; kill $pid; cat; } || true`);
+      assert.match(log, /"stopped"/);
+    });
+  }
+});
