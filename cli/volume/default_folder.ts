@@ -1,7 +1,7 @@
 /** The data folder of all commands if nothing names one. */
 
 import { isForeignEntry } from "../../lib/volume/disk/foreign_entries.ts";
-import { HOME_NAMES } from "../../lib/volume/layout.ts";
+import { HOME_NAMES, isReservedName } from "../../lib/volume/layout.ts";
 
 export const USUAL_FOLDER = "data";
 const SEPARATE_FOLDER = "kaas-data";
@@ -16,6 +16,8 @@ export async function defaultDataFolder(): Promise<string> {
     return error instanceof Deno.errors.PermissionDenied || error instanceof Deno.errors.NotADirectory ? null : [];
   });
   if (names?.some((name) => HOME_NAMES.includes(name))) return USUAL_FOLDER;
-  const isFree = names?.every(isForeignEntry) && await Deno.stat(SEPARATE_FOLDER).catch(() => null) === null;
+  // `rm -r data/*` leaves the dot files of a cluster.
+  const isFree = names?.every((name) => isForeignEntry(name) || isReservedName(name)) &&
+    await Deno.stat(SEPARATE_FOLDER).catch(() => null) === null;
   return isFree ? USUAL_FOLDER : SEPARATE_FOLDER;
 }

@@ -30,6 +30,7 @@ export function withUnservedLog<T>(
       clock,
       logger,
       barrier: CommitBarrier.withoutSession(clock),
+      isUnserved: true,
       config: defaultLogConfig,
       resources: resources?.shared,
       leaderEpoch: Math.max(state.epoch, manifest.value?.epoch ?? 0) + 1,

@@ -49,6 +49,12 @@ export const HOME_NAMES: readonly string[] = [
   UNFINISHED_RESTORE,
 ];
 
+/** Returns whether only kaas gives this name to an entry of a data folder. */
+export function isReservedName(name: string): boolean {
+  return HOME_NAMES.includes(name) || name === DELETED_FOLDER || name === FOLDER_IDENTITY ||
+    name.startsWith(BALLAST_PREFIX) || /^\..+@kaas/.test(name);
+}
+
 /** What snapshots and backups do with an entry of the cluster folder. */
 type BackupRule =
   /** Not backed up: the entry describes running processes or this volume, or a restore recreates it. */

@@ -12,17 +12,11 @@ import { CommandFailure } from "../base/command_errors.ts";
 import { type Disk, DiskError, type Entry, ignoreGone, type ReadOnlyDisk } from "./disk/disk.ts";
 import { JsonFile } from "./disk/json_file.ts";
 import { listIfExists } from "./disk/list_if_exists.ts";
-import { BALLAST_PREFIX, clusterPath, DELETED_FOLDER, FOLDER_IDENTITY, HOME_NAMES, TOPIC_ID_NAME } from "./layout.ts";
+import { clusterPath, DELETED_FOLDER, HOME_NAMES, isReservedName, TOPIC_ID_NAME } from "./layout.ts";
 
 const READ_AT_ONCE = 16;
-const FIXED_NAMES = new Set([...HOME_NAMES, DELETED_FOLDER, FOLDER_IDENTITY]);
 const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 const assignmentSchema = z.object({ topics: z.array(z.object({ name: z.string() })) });
-
-/** Returns whether only kaas gives this name to an entry of a data folder. */
-export function isReservedName(name: string): boolean {
-  return FIXED_NAMES.has(name) || name.startsWith(BALLAST_PREFIX) || /^\..+@kaas$/.test(name);
-}
 
 /**
  * Returns kaas's entries in any data folder, sorted by name.

@@ -17,6 +17,7 @@ import { isFileLost, readWalFolder, scanWalFile, setsOf, type WalFile, walFileNa
 
 /** The cached entries of a WAL are dropped when no takeover has asked for them for this long. */
 const KEPT_MS = 10_000;
+const SLAB_BYTES = 1024 * 1024;
 
 export interface WalSource {
   readonly disk: ReadOnlyDisk;
@@ -28,6 +29,7 @@ export interface WalSource {
 }
 
 export interface LoggedPiece extends Pick<SegmentPiece, "segmentBase" | "position" | "endOffset"> {
+  /** A view of a resizable buffer, which not every API of the runtime accepts. */
   readonly batches: Uint8Array;
 }
 
@@ -80,6 +82,25 @@ interface CommitId {
   readonly number: number;
 }
 
+/**
+ * Memory for the pieces of a WAL, which may be hundreds of megabytes. Ordinary buffers come from malloc's heap, which
+ * would keep that size for good. V8 maps a resizable buffer by itself, and unmaps it when it is collected.
+ */
+class Slabs {
+  #free = new Uint8Array(0);
+
+  copy(bytes: Uint8Array): Uint8Array {
+    if (bytes.length > this.#free.length) {
+      const size = Math.max(SLAB_BYTES, bytes.length);
+      this.#free = new Uint8Array(new ArrayBuffer(size, { maxByteLength: size }), 0, size);
+    }
+    const copy = this.#free.subarray(0, bytes.length);
+    copy.set(bytes);
+    this.#free = this.#free.subarray(bytes.length);
+    return copy;
+  }
+}
+
 /** The entries of one log, by end offset, because an entry may be read twice. */
 class ReadLog {
   readonly pieces = new Map<number, LoggedPiece>();
@@ -92,9 +113,9 @@ class ReadLog {
     if (endOffset >= this.#firstEndOffset) this.commits.set(endOffset, commit);
   }
 
-  addPiece({ segmentBase, position, length, endOffset, followsWriteBack, bytes }: WalEntry): void {
+  addPiece({ segmentBase, position, length, endOffset, followsWriteBack, bytes }: WalEntry, slabs: Slabs): void {
     if (bytes === null || endOffset < this.#firstEndOffset) return;
-    this.pieces.set(endOffset, { segmentBase, position, endOffset, batches: bytes.slice(-length) });
+    this.pieces.set(endOffset, { segmentBase, position, endOffset, batches: slabs.copy(bytes.subarray(-length)) });
     if (!followsWriteBack) return;
     this.#firstEndOffset = endOffset;
     for (const entries of [this.pieces, this.commits]) {
@@ -110,6 +131,7 @@ class ReadWal {
   hasRemovedSets = false;
   /** The files that the manifest lists; null if the manifest is lost. */
   #listed: readonly WalFile[] | null = null;
+  readonly #slabs = new Slabs();
   readonly #logs = new Map<number, ReadLog>();
   /** The known commits of each set of WAL files, by the set's sequence number. */
   readonly #sets = new Map<number, KnownCommits>();
@@ -225,7 +247,7 @@ class ReadWal {
       const commit = { sequence: table.sequence, number: table.number };
       for (const { logId, endOffset } of table.rows) this.#log(logId).addRow(endOffset, commit);
     }
-    if (!entry.isTable) this.#log(entry.logId).addPiece(entry);
+    if (!entry.isTable) this.#log(entry.logId).addPiece(entry, this.#slabs);
   }
 
   #log(logId: number): ReadLog {

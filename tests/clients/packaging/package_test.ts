@@ -138,12 +138,15 @@ async function commandLine(t: Deno.TestContext, project: NpmProject): Promise<vo
     assert.match(log, /"stopped"/);
   });
 
-  await t.step("a broker stops cleanly when npx is killed, also if npx's shell does not pass the signal on", async () => {
-    const log = await says(`printf '#!/bin/sh\\neval "$2"; exit\\n' >shell; chmod +x shell
+  await t.step(
+    "a broker stops cleanly when npx is killed, also if npx's shell does not pass the signal on",
+    async () => {
+      const log = await says(`printf '#!/bin/sh\\neval "$2"; exit\\n' >shell; chmod +x shell
       (echo $BASHPID; exec npx --offline --script-shell "$PWD/shell" kaas --data orphan --listen localhost:0) |
       { read pid; grep -q 'broker started'; kill $pid; cat; } || true`);
-    assert.match(log, /"stopped"/);
-  });
+      assert.match(log, /"stopped"/);
+    },
+  );
 
   const shells = {
     bash: `eval "$(kaas completion bash)"; COMP_LINE="kaas admin configs alter --topic=de"; COMP_POINT=99

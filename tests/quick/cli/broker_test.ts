@@ -6,8 +6,10 @@ import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import manifest from "../../../deno.json" with { type: "json" };
 import { denoFlags } from "../../../deploy/build/deno_flags.ts";
-import { until } from "../../support/processes/broker_process.ts";
+import { admin, adminText } from "../../support/processes/admin.ts";
+import { startBroker, until } from "../../support/processes/broker_process.ts";
 import { brokerCommand, start } from "../../support/processes/broker_task.ts";
+import { needsLinux } from "../../support/processes/programs.ts";
 import { repositoryFolder } from "../../support/source/source_files.ts";
 import { withFolder } from "../../support/volumes/temporary_folder.ts";
 
@@ -82,4 +84,30 @@ Deno.test("kaas broker logs an unhandled promise rejection and keeps running", a
     assert.match(output, /"message":"stopped"/);
     assert.equal(code, 0, stderr);
   });
+});
+
+Deno.test("kaas broker creates the topics of KAFKA_CREATE_TOPICS, and leaves them as they are at the next start", async () => {
+  const environment = {
+    KAFKA_CREATE_TOPICS: "orders:3:3,prices:1:1:compact",
+    KAFKA_PROCESS_ROLES: "broker,controller",
+  };
+  const broker = await startBroker({ environment });
+  try {
+    await until(() => broker.logs().includes("kaas broker started"), "the start line");
+    assert.match(broker.logs(), /"topics":2,"partitions":4/);
+    assert.match(await adminText("topics describe prices", broker), /cleanup\.policy.*compact/);
+    await admin("configs alter --topic prices --set cleanup.policy=delete", broker);
+    await broker.terminate();
+    await broker.restart();
+    assert.doesNotMatch(await adminText("topics describe prices", broker), /compact/);
+    assert.doesNotMatch(broker.logs(), /setting ignored|could not be created/);
+  } finally {
+    await broker.stop();
+  }
+});
+
+Deno.test("kaas broker says why it refuses a data folder below /dev", { ignore: needsLinux("/dev/shm") }, async () => {
+  const [program, ...args] = brokerCommand("--data", "/dev/shm", "--listen", "127.0.0.1:0");
+  const { stderr } = await new Deno.Command(program, { args, cwd: repositoryFolder }).output();
+  assert.match(new TextDecoder().decode(stderr), /cannot start: .*sandbox refuses all paths below \/dev/);
 });

@@ -251,7 +251,8 @@ Deno.test("A variable for a key store overrides the file, but KAFKA_LOG_DIR does
   assert.deepEqual([dataFolder, config.get("ssl.truststore.location")], ["/volume", "/etc/kafka/secrets/new.jks"]);
   assert.deepEqual(kafkaVariables.unused, ["KAFKA_LOG_DIR"]);
   assert.equal((await fromFile("data: /volume", { KAFKA_LOG_DIR: "/var/log" })).dataFolder, "/volume");
-  assert.equal((await fromFile("log.dir=/file", { KAFKA_LOG_DIR: "/variable" })).dataFolder, "/variable");
+  const both = gather({ container: true, config: "f" }, { KAFKA_LOG_DIR: "/variable" }, { f: "log.dir=/file" });
+  assert.equal((await both).dataFolder, "/variable");
 });
 
 Deno.test("Unsupported limits, misspelled access or retention settings, and ineffective logins fail startup", async () => {
@@ -392,4 +393,36 @@ Deno.test("A container warns of a data folder without a volume, and of a new clu
   assert.match(await warningsFor("/tmp/logs", false), /lost with the container/);
   assert.match(await warningsFor("/data", true), /only if you have mounted/);
   assert.deepEqual([await warningsFor("/data", false), await warningsFor("/mounted", true)], ["", ""]);
+});
+
+Deno.test("Outside a container, KAFKA_* variables count only beside one that only a broker has", async () => {
+  const ofApplication = { KAFKA_ACKS: "all", KAFKA_COMPRESSION_TYPE: "snappy", KAFKA_SSL_KEYSTORE_FILENAME: "app.jks" };
+  const alone = await gather({}, ofApplication);
+  assert.equal(alone.config.get("compression.type"), "producer");
+  assert.deepEqual([alone.ignored, alone.kafkaVariables], [[], { used: [], unused: Object.keys(ofApplication) }]);
+  await gather({}, { KAFKA_COMPRESSION_TYPE: "none", KAFKA_CLIENT_USERS: "app", KAFKA_CREATE_TOPICS: "true" });
+
+  const snappy = { KAFKA_COMPRESSION_TYPE: "snappy" };
+  for (
+    const gathering of [
+      inImage(snappy),
+      gather({ kubernetes: true }, snappy),
+      gather({}, { ...snappy, KAFKA_LISTENERS: "PLAINTEXT://:9092" }),
+      gather({}, { ...snappy, KAFKA_LOG_RETENTION_MS: "-1" }),
+      gather({}, { ...snappy, KAFKA_CLUSTER_CREATE_ENABLE: "false" }),
+    ]
+  ) assert.equal((await gathering).config.get("compression.type"), "snappy");
+});
+
+Deno.test("KAFKA_CREATE_TOPICS is read with its separator, and an invalid entry stops the start", async () => {
+  const { topics, ignored } = await inImage({
+    KAFKA_CREATE_TOPICS: "a:3:1\nb:1:2:compact,delete --config=retention.ms=5\n",
+    KAFKA_CREATE_TOPICS_SEPARATOR: "$'\\n'",
+  });
+  assert.deepEqual(ignored, []);
+  assert.deepEqual(
+    topics.map((one) => [one.name, one.numPartitions, one.replicationFactor, ...one.configs.map(({ value }) => value)]),
+    [["a", 3, 1], ["b", 1, 2, "compact,delete", "5"]],
+  );
+  assert.equal((await problemsOf(inImage({ KAFKA_CREATE_TOPICS: "a,b:0:1,c/d:1:1,e:1:1:compress,f:1:1" }))).length, 4);
 });

@@ -1,7 +1,7 @@
 /** A standby, its promotion, and the way back. */
 
 import assert from "node:assert/strict";
-import { cpSync } from "node:fs";
+import { cpSync, existsSync } from "node:fs";
 import { promote } from "../../../lib/backup/standby/promotion.ts";
 import { DiskError } from "../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
@@ -56,6 +56,9 @@ Deno.test("A planned promote loses no record and uploads no segment again, and f
 
   const inodes = () => pathsIn(`${first.data}/t`, /\.log$/).slice(0, 2).map((path) => Deno.statSync(path).ino);
   const before = inodes();
+  const foreign = ["notes.txt", ".env", "photos/2024/a.jpg"].map((name) => `${first.data}/${name}`);
+  Deno.mkdirSync(`${first.data}/photos/2024`, { recursive: true });
+  for (const path of foreign) Deno.writeTextFileSync(path, "");
   await follow(`${sites.store.url} --data ${first.data}`);
   // Brokers that start while the promotion waits hand over too.
   await second.stop();
@@ -64,6 +67,7 @@ Deno.test("A planned promote loses no record and uploads no segment again, and f
   await sites.start(folder);
   assert.equal((await promoting).isLossless, true);
   assert.deepEqual(inodes(), before);
+  assert.deepEqual(foreign.filter(existsSync), foreign);
   const again = await sites.start(first.data);
   assert.equal(await textOf(again), "abcdEf");
   await admin("backup run", again);

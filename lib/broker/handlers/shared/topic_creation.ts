@@ -45,7 +45,7 @@ export async function createMissingTopics(
       const brokerCount = new Set(broker.cluster.registeredIds().map(brokerIdOf)).size;
       const replicationFactor = Math.min(spec.replicationFactor, Math.max(1, brokerCount));
       const created = await createTopic(broker, { ...spec, replicationFactor });
-      if (!isRefusal(created) || created.errorCode === ErrorCode.TOPIC_ALREADY_EXISTS) return;
+      if (!isRefusal(created) || broker.topics.get(spec.name) !== undefined) return;
       broker.logger.error("topic could not be created", { topic: spec.name, reason: created.message });
     }),
   );

@@ -37,3 +37,11 @@ Deno.test("A WalReader in constant use drops its cached entries of removed WAL f
   }
   assert.deepEqual([counts[0], counts.at(-1)], [1, 0]);
 });
+
+Deno.test("A WalReader keeps its entries outside malloc's heap, which would not shrink afterwards", async () => {
+  const { world, leader } = await WalWorld.create();
+  await leader.write();
+  const [pointer] = (await readPartitionFolder(world.disk, folderOfPartition(0))).state.walPointers;
+  const { pieces: [{ batches }] } = await new WalReader().read({ disk: world.disk, dataFolder: DATA }, pointer);
+  assert.ok((batches.buffer as ArrayBuffer).resizable);
+});
