@@ -6,7 +6,6 @@
  * that it is never taken for deleted.
  */
 
-import * as z from "zod";
 import { mapLimited } from "../base/async/map_limited.ts";
 import { CommandFailure } from "../base/command_errors.ts";
 import { type Disk, DiskError, type Entry, ignoreGone, type ReadOnlyDisk } from "./disk/disk.ts";
@@ -16,7 +15,6 @@ import { clusterPath, DELETED_FOLDER, HOME_NAMES, isReservedName, TOPIC_ID_NAME 
 
 const READ_AT_ONCE = 16;
 const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
-const assignmentSchema = z.object({ topics: z.array(z.object({ name: z.string() })) });
 
 /**
  * Returns kaas's entries in any data folder, sorted by name.
@@ -90,9 +88,9 @@ export async function removeOwnEntries(disk: Disk, dataFolder: string, names: re
 
 /** Returns the topics in the assignment; null if that is damaged, so that any folder may be a topic. */
 async function assignedNames(disk: ReadOnlyDisk, dataFolder: string): Promise<ReadonlySet<string> | null> {
-  const file = new JsonFile(disk, clusterPath(dataFolder, "assignment.json"), assignmentSchema.parse);
-  const { kind, value } = await file.read();
-  return kind === "damaged" ? null : new Set(value?.topics.map(({ name }) => name));
+  const namesIn = ({ topics }: Record<string, unknown>) => (topics as { name: string }[]).map(({ name }) => name);
+  const { kind, value } = await new JsonFile(disk, clusterPath(dataFolder, "assignment.json"), namesIn).read();
+  return kind === "damaged" ? null : new Set(value);
 }
 
 function isDenied(error: unknown): boolean {
