@@ -17,7 +17,10 @@ Deno.test("restoreAtStart() leaves a data folder alone that was filled while it 
   Deno.mkdirSync(`${store.path}/backups`);
   Deno.writeTextFileSync(`${store.path}/backups/0001-id.json`, "");
   async function list(path: string) {
-    if (path.endsWith("/backups")) { for (const name of names) await Deno.mkdir(`${dataFolder}/${name}`); }
+    if (path.endsWith("/backups")) {
+      for (const name of names) await Deno.mkdir(`${dataFolder}/${name}`);
+      await Deno.writeTextFile(`${dataFolder}/imported/.topic-id.json`, "");
+    }
     return await realDisk.list(path);
   }
   const options = promotionOptions(dataFolder, { ...realDisk, list });
