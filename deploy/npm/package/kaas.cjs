@@ -14,7 +14,7 @@ for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) {
 }
 // npx runs this file through a shell, which may die of a signal without passing it on. A script of `npm run` is left
 // alone, since it may mean to leave a broker behind.
-if (process.env.npm_command === "exec" && /^"?kaas\b/.test(process.env.npm_lifecycle_script ?? "")) {
+if (process.env.npm_command === "exec" && /^['"]?kaas\b/.test(process.env.npm_lifecycle_script ?? "")) {
   const shell = process.ppid;
   const watch = setInterval(() => {
     if (process.ppid === shell) return;
