@@ -1,4 +1,5 @@
-# Runs .ci/run and the README's container for each change, test:full nightly, and the labs and soak weekly.
+# Runs .ci/run, the README's container and a first day on other systems for each change, test:full nightly, and the labs
+# and soak weekly.
 # A tag such as v0.1.0 runs test:full and the labs, and makes a draft release.
 name: CI
 
@@ -35,6 +36,17 @@ jobs:
     if: github.event_name == 'pull_request' || (github.event_name == 'push' && github.ref_type == 'branch')
     uses: ./.github/workflows/task.yaml
     with: { task: "test:ci" }
+
+  first-day:
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [windows-2025, macos-15, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v4
+      - run: npx -y deno@2.9.6 task test tests/quick/cli/first_day_test.ts
 
   container:
     runs-on: ubuntu-24.04
@@ -102,7 +114,7 @@ jobs:
 
   release:
     if: github.ref_type == 'tag'
-    needs: [container, full, labs]
+    needs: [first-day, container, full, labs]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:

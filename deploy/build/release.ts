@@ -18,6 +18,7 @@ const TARGETS = {
   "linux-arm64": "aarch64-unknown-linux-gnu",
   "macos-x64": "x86_64-apple-darwin",
   "macos-arm64": "aarch64-apple-darwin",
+  "windows-x64": "x86_64-pc-windows-msvc",
 };
 
 function fail(message: string): never {
@@ -58,11 +59,12 @@ async function makeExecutables(): Promise<string[]> {
     // Deno would put this machine's runtime into the executables of all systems.
     if (target !== Deno.build.target) delete env.DENORT_BIN;
     Deno.mkdirSync(`release/${name}`);
-    const args = compiling(`--target=${target}`, `--output=release/${name}/kaas`);
+    const executable = `release/${name}/${system.startsWith("windows") ? "kaas.exe" : "kaas"}`;
+    const args = compiling(`--target=${target}`, `--output=${executable}`);
     const result = await new Deno.Command(Deno.execPath(), { args, env, clearEnv: true }).output();
     const stderr = new TextDecoder().decode(result.stderr);
     if (result.success) {
-      if (target === Deno.build.target) checkStarts(`release/${name}/kaas`);
+      if (target === Deno.build.target) checkStarts(executable);
       const files = [
         "LICENSE",
         "dist/NOTICES.txt",

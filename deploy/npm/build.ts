@@ -3,7 +3,7 @@
  * The package has the same bundle and the same permissions as the executable.
  */
 
-import { execFileSync } from "node:child_process";
+import { execSync } from "node:child_process";
 import { cpSync } from "node:fs";
 import { resolve } from "node:path";
 import project from "../../deno.json" with { type: "json" };
@@ -25,7 +25,9 @@ try {
   const denoFlags = [...runtimeFlags, "--no-config", "--quiet"];
   const filled = { ...manifest, version: project.version, denoFlags };
   Deno.writeTextFileSync(`${stage}/package.json`, `${JSON.stringify(filled, null, 2)}\n`);
-  execFileSync("npm", ["pack", "--loglevel=error", "--pack-destination", target], { cwd: stage, stdio: "inherit" });
+  // On Windows, npm is a script that needs a shell.
+  const env = { ...Deno.env.toObject(), npm_config_pack_destination: target };
+  execSync("npm pack --loglevel=error", { cwd: stage, env, stdio: "inherit" });
 } finally {
   Deno.removeSync(stage, { recursive: true });
 }

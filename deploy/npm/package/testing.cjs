@@ -4,6 +4,7 @@
 const { mkdtempSync, rmSync } = require("node:fs");
 const { tmpdir } = require("node:os");
 const { join } = require("node:path");
+const process = require("node:process");
 const { createInterface } = require("node:readline");
 const { spawnDeno } = require("./runtime.cjs");
 
@@ -14,7 +15,12 @@ const MAX_LOG_LENGTH = 1 << 20;
 class ClusterProcess {
   dataFolder = mkdtempSync(join(tmpdir(), "kaas-"));
   log = "";
-  #child = spawnDeno("testing/serve.js", [this.dataFolder], { stdio: "pipe", windowsHide: true });
+  // Windows would kill an attached process together with the tests, before that process has removed its folder.
+  #child = spawnDeno("testing/serve.js", [this.dataFolder], {
+    stdio: "pipe",
+    windowsHide: true,
+    detached: process.platform === "win32",
+  });
   #calls = new Map();
   #nextId = 0;
   #isStopped = false;

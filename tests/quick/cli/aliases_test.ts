@@ -67,7 +67,7 @@ Deno.test("An invalid command line gets a hint, which uses the command that kaas
     "consume -t": /'-t' argument missing/,
     "produce t it's --brokers h:1": /echo 'it'\\''s' \| npx kaas produce t --bootstrap h:1\n/,
     "topics alter t": /--config NAME=VALUE/,
-    "cluster --data /nowhere": /there is no cluster in \/nowhere/,
+    "cluster --data /nowhere": /there is no cluster in \S*nowhere/,
     "repair --data /nowhere": /there is no cluster in/,
     "drain 1 --timeout 3x": /Expected a duration/,
   };

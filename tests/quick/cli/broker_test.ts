@@ -8,6 +8,7 @@ import manifest from "../../../deno.json" with { type: "json" };
 import { denoFlags } from "../../../deploy/build/deno_flags.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { brokerCommand, start } from "../../support/processes/broker_task.ts";
+import { needsLinux } from "../../support/processes/programs.ts";
 import { repositoryFolder } from "../../support/source/source_files.ts";
 import { withFolder } from "../../support/volumes/temporary_folder.ts";
 
@@ -59,8 +60,11 @@ Deno.test("kaas broker exits with 1 and the reason if it cannot use its data fol
   });
 });
 
-Deno.test("kaas broker logs an unhandled promise rejection and keeps running", async () => {
-  const script = `
+Deno.test(
+  "kaas broker logs an unhandled promise rejection and keeps running",
+  { ignore: needsLinux("SIGUSR2") },
+  async () => {
+    const script = `
     import { startProcess } from ${JSON.stringify(new URL("../../../cli/process.ts", import.meta.url).href)};
     Deno.addSignalListener("SIGUSR2", () => {
       Promise.reject(new Error("nobody waits for this"));
@@ -68,18 +72,19 @@ Deno.test("kaas broker logs an unhandled promise rejection and keeps running", a
     });
     await startProcess();
   `;
-  await withFolder(async (folder) => {
-    await Deno.writeTextFile(`${folder}/main.ts`, script);
-    const { child, ended } = await start([
-      ...[Deno.execPath(), "run", ...denoFlags, "--config", "deno.json", `${folder}/main.ts`, "broker"],
-      ...["--data", `${folder}/data`, "--listen", "127.0.0.1:0"],
-    ]);
-    child.kill("SIGUSR2");
-    await until(() => existsSync(`${folder}/survived`), "the broker to survive the failure");
-    child.kill("SIGTERM");
-    const { code, output, stderr } = await ended();
-    assert.match(output, /unexpected failure.*nobody waits for this/);
-    assert.match(output, /"message":"stopped"/);
-    assert.equal(code, 0, stderr);
-  });
-});
+    await withFolder(async (folder) => {
+      await Deno.writeTextFile(`${folder}/main.ts`, script);
+      const { child, ended } = await start([
+        ...[Deno.execPath(), "run", ...denoFlags, "--config", "deno.json", `${folder}/main.ts`, "broker"],
+        ...["--data", `${folder}/data`, "--listen", "127.0.0.1:0"],
+      ]);
+      child.kill("SIGUSR2");
+      await until(() => existsSync(`${folder}/survived`), "the broker to survive the failure");
+      child.kill("SIGTERM");
+      const { code, output, stderr } = await ended();
+      assert.match(output, /unexpected failure.*nobody waits for this/);
+      assert.match(output, /"message":"stopped"/);
+      assert.equal(code, 0, stderr);
+    });
+  },
+);

@@ -2,6 +2,7 @@
 
 import { denoArguments } from "../../../deploy/build/deno_flags.ts";
 import { repositoryFolder } from "../source/source_files.ts";
+import { spawnSignalled } from "./signalled.ts";
 
 interface Started {
   readonly child: Deno.ChildProcess;
@@ -17,14 +18,7 @@ export function brokerCommand(...args: string[]): string[] {
 }
 
 export async function start(command: string[], env: Record<string, string> = {}): Promise<Started> {
-  const child = new Deno.Command(command[0], {
-    args: command.slice(1),
-    cwd: repositoryFolder,
-    env,
-    stdin: "piped",
-    stdout: "piped",
-    stderr: "piped",
-  }).spawn();
+  const child = spawnSignalled(command, { cwd: repositoryFolder, env, stdin: "piped" });
   const reader = child.stdout.pipeThrough(new TextDecoderStream()).getReader();
   let output = "";
   while (!/kaas broker started[^\n]*\n/.test(output)) {

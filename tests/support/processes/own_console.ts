@@ -1,6 +1,6 @@
 /**
  * `deno run -A own_console.ts PROGRAM [ARG…]`: runs a program on Windows, which has no signals, in a console of its own.
- * The input `SIGTERM` presses Ctrl-C in that console. Any other input, or its end, kills the program.
+ * The input `SIGINT` or `SIGTERM` presses Ctrl-C in that console. Any other input, or its end, kills the program.
  */
 
 const CTRL_C_EVENT = 0;
@@ -20,7 +20,7 @@ kernel.SetConsoleCtrlHandler(null, 1);
 void child.status.then(({ code }) => Deno.exit(code));
 
 for await (const signal of Deno.stdin.readable.pipeThrough(new TextDecoderStream())) {
-  if (signal !== "SIGTERM") break;
+  if (signal !== "SIGINT" && signal !== "SIGTERM") break;
   kernel.GenerateConsoleCtrlEvent(CTRL_C_EVENT, 0);
 }
 child.kill("SIGKILL");

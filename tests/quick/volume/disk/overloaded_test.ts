@@ -11,6 +11,7 @@ import { sleepThread } from "../../../../lib/volume/disk/machine.ts";
 import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
 import { Fence, FencedError } from "../../../../lib/volume/fence.ts";
 import { openBelow } from "../../../support/processes/open_descriptors.ts";
+import { needsLinux } from "../../../support/processes/programs.ts";
 import { LateClock } from "../../../support/simulation/late_clock.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 import { temporaryFolder } from "../../../support/volumes/temporary_folder.ts";
@@ -57,7 +58,9 @@ for (const kind of Object.keys(disks)) {
   });
 }
 
-Deno.test("An overloaded thread renews a lease on a local volume within one turn of its event loop", async () => {
+Deno.test("An overloaded thread renews a lease on a local volume within one turn of its event loop", {
+  ignore: needsLinux("telling a local volume from others"),
+}, async () => {
   const { disk, folder, dispose } = await overloaded("local");
   const fence = await Fence.acquire(disk, folder, { role: "holder", epoch: 1 });
   let hasTurned = false;
@@ -69,7 +72,9 @@ Deno.test("An overloaded thread renews a lease on a local volume within one turn
   await dispose();
 });
 
-Deno.test("An overloaded thread stops blocking for a call that hangs, and keeps later results apart", async () => {
+Deno.test("An overloaded thread stops blocking for a call that hangs, and keeps later results apart", {
+  ignore: needsLinux("a FIFO"),
+}, async () => {
   const { disk, folder, dispose } = await overloaded("network");
   await Deno.writeFile(`${folder}/file`, Uint8Array.of(1));
   await new Deno.Command("mkfifo", { args: [`${folder}/pipe`] }).output();

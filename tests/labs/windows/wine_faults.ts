@@ -1,0 +1,34 @@
+/**
+ * The tests that fail under Wine 10 by a fault of Wine, and why. `deno test --preload` with this module skips them. On
+ * Windows itself they are not skipped.
+ */
+
+const REMOVAL = "Wine keeps the name of a removed file until the file is closed. NTFS has not since Windows 10 1903";
+const REPLACEMENT = "Wine denies a rename onto an open file. NTFS allows that since Windows 10 1607";
+const LONG_PATH = "Wine cannot return the path of an open file if that path has more than 260 characters";
+
+/** By the end of the test's name. */
+const faults: Readonly<Record<string, string>> = {
+  "A deposed leader that is paused at any call of a merge cannot damage its successor's log": REPLACEMENT,
+  "A deposed leader's segment swap during a takeover is interrupted, and loses no record": REPLACEMENT,
+  "An append fails with KAFKA_STORAGE_ERROR after the active segment's file was removed": REMOVAL,
+  "A deposed leader's resumed takeover hides no record that its successor has served": REMOVAL,
+  "Records that a successor has deleted stay deleted, wherever a takeover was paused": REMOVAL,
+  "Records that a successor has deleted stay deleted, wherever a deletion of records was paused": REMOVAL,
+  "Records that a successor has deleted stay deleted, wherever a clean stop was paused": REMOVAL,
+  "A successor that is paused at any call truncates no record that a later one has served": REMOVAL,
+  "The longest topic name goes through create, takeover, roll, delete and recreate": LONG_PATH,
+  "A topic with a 249-character name survives a restart, and can be deleted and recreated": LONG_PATH,
+};
+
+const register = Deno.test;
+
+function registerUnlessFaulty(test: string | Deno.TestDefinition, ...rest: unknown[]): void {
+  const name = typeof test === "string" ? test : test.name;
+  const fault = Object.entries(faults).find(([end]) => name.endsWith(end))?.[1];
+  if (fault === undefined) return Reflect.apply(register, Deno, [test, ...rest]);
+  console.error(`tests: IGNORED: ${fault}`);
+  register({ name, ignore: true, fn() {} });
+}
+
+Reflect.set(Deno, "test", Object.assign(registerUnlessFaulty, register));
