@@ -3,6 +3,7 @@
  * not name that folder. Records in any other folder would be lost with the container.
  */
 
+import { dirname } from "node:path/posix";
 import { resolve } from "node:path";
 import { UsageError } from "../../lib/base/command_errors.ts";
 import type { Logger } from "../../lib/base/observability/logger.ts";
@@ -82,5 +83,5 @@ async function deviceAbove(machine: Machine, path: string): Promise<number | nul
 }
 
 function parentOf(path: string): string {
-  return resolve(path, "..");
+  return dirname(path.startsWith("/") ? path : resolve(path));
 }

@@ -5,7 +5,6 @@
  * A backup's file is made from the settings in force, so it passes inherited settings on to the next restore.
  */
 
-import { fileURLToPath } from "node:url";
 import * as z from "zod";
 import type { Logger } from "../../base/observability/logger.ts";
 import { refuseUnfinishedRestore } from "../../cluster/controller/startup_checks.ts";
@@ -158,7 +157,7 @@ function withInherited({ config, logger }: Setup, { settings, repository = "", i
 }
 
 async function isUnmounted(disk: ReadOnlyDisk, url: string | null | undefined): Promise<boolean> {
-  return url?.startsWith("file:") === true && !await exists(disk, fileURLToPath(url));
+  return url?.startsWith("file:") === true && !await exists(disk, folderOfUrl(url));
 }
 
 /**

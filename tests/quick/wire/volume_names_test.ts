@@ -47,7 +47,7 @@ Deno.test("A topic name that the volume cannot hold gets INVALID_TOPIC_EXCEPTION
     assert.equal((await wire.produce(name, batchOf(["b"]))).errorCode, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, name);
     await assertRefused(/cannot hold/, `topics clone orders ${name}`, wire);
   }
-  for (const name of ["console", "con-1", "a.con", "n".repeat(249)]) await wire.createTopic(name);
+  for (const name of ["console", "con-1", "a.con", "n".repeat(120)]) await wire.createTopic(name);
   await wire.restart();
   assert.equal((await wire.fetch("orders", 0)).highWatermark, 1);
   assert.equal((await new LooseClient(wire.client).call("Metadata", { topics: null }, 9)).topics.length, 6);

@@ -39,7 +39,7 @@ function overloaded(kind: string): Promise<DiskUnderTest> {
   return Promise.resolve({ disk, folder, openHandles: () => openBelow(folder).length, dispose });
 }
 
-testDisk("Blocking disk", () => overloaded("local"));
+if (!needsLinux("telling a local volume from others")) testDisk("Blocking disk", () => overloaded("local"));
 
 for (const kind of Object.keys(disks)) {
   Deno.test(`An overloaded thread replaces a file on a ${kind} volume through its fence, until it is revoked`, async () => {

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { asDiskError, systemCodeOf } from "../../../../lib/volume/disk/system_errors.ts";
+import { needsLinux } from "../../../support/processes/programs.ts";
 
 function systemError(message: string, code?: string): Error {
   return Object.assign(new Error(message), code === undefined ? {} : { code });
@@ -31,7 +32,7 @@ Deno.test("asDiskError classifies system errors by their code", () => {
   }
 });
 
-Deno.test("asDiskError uses the errno if the error has no code", () => {
+Deno.test("asDiskError uses the errno if the error has no code", { ignore: needsLinux("its errno values") }, () => {
   assert.equal(asDiskError("read", "/x", systemError("Stale file handle (os error 116)")).kind, "stale");
   assert.equal(asDiskError("write", "/x", systemError("Disk quota exceeded (os error 122)")).kind, "no-space");
   assert.equal(asDiskError("write", "/x", systemError("No space left on device (os error 28)")).kind, "no-space");
@@ -47,7 +48,7 @@ Deno.test("asDiskError returns a DiskError unchanged, and classifies unknown err
   assert.equal(asDiskError("read", "/y", new Deno.errors.NotCapable("no read access")).kind, "permission");
 });
 
-Deno.test("EREMOTEIO comes with the way out for an old NFS-Ganesha", () => {
+Deno.test("EREMOTEIO comes with the way out for an old NFS-Ganesha", { ignore: needsLinux("its errno values") }, () => {
   const { kind, cause } = asDiskError("stat", "/data", new Error("Remote I/O error (os error 121): stat '/data'"));
   assert.equal(kind, "io");
   assert.match(String(cause), /directory_delegations=N/);
