@@ -149,6 +149,9 @@ export class Demotion implements Component {
       await (this.#open
         ? stores.switchObject(url, this.#open.number, "done")
         : stores.switchObject(url, this.#next, "request"));
+    // The backups may just have moved to another repository. Requests in the former one are not meant for this site.
+    if (hasNews) await this.#checkVolume().catch(ignoreDiskError);
+    if (this.#state === undefined || url !== repositoryUrl(config, this.#state)) return;
     if (hasNews) await this.#readHistory(url);
     this.#reachedMs = clock.monotonicMs();
     if (this.#open !== undefined) await this.#serve(url, this.#open);

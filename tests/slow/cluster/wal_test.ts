@@ -200,7 +200,7 @@ clusterTest("A lost WAL is reported, and putting it back recovers its records", 
   await broker.restart();
   const health = () =>
     run(["admin", "health", "--bootstrap", broker.bootstrap]).then((result) => JSON.stringify(result));
-  await until(async () => /partitions may have lost records.*kaas repair/.test(await health()), "a report");
+  await until(async () => /orders\/\d+ lacks offsets.*kaas repair/.test(await health()), "a report");
   await load.progress();
   assert.match(await verify(), /LOST: offsets \d+ to 21474836\d+/);
   assert.match(await complaintOf("repair", "--data", dataFolder), /orders\/15: offsets \d+ to 21474836\d+/);
@@ -211,7 +211,7 @@ clusterTest("A lost WAL is reported, and putting it back recovers its records", 
   await broker.terminate();
   await broker.restart();
   await load.verify();
-  assert.doesNotMatch(await health(), /lost records/);
+  assert.doesNotMatch(await health(), /lacks offsets|may have lost/);
   assert.match(await adminText(`inspect-partition orders/15 --verify --data ${dataFolder}`), /no corruption/);
   assert.match(await adminText(`repair --data ${dataFolder}`), /Nothing needs a repair/);
   await broker.terminate();

@@ -17,7 +17,7 @@ import { offsetFetchRequest, offsetFetchResponse } from "../../../lib/protocol/m
 import { checkBatch } from "../../../lib/protocol/records/batch.ts";
 import { ZERO_UUID } from "../../../lib/protocol/schema.ts";
 import { DiskError } from "../../../lib/volume/disk/disk.ts";
-import { loggedLines } from "../../quick/network/server/toy_broker.ts";
+import { loggedLines, type LogLine } from "../../quick/network/server/toy_broker.ts";
 import { damage, HookedDisk } from "../../quick/storage/support.ts";
 import { steadyClock } from "../../support/brokers/steady_clock.ts";
 import { batchesOf, batchOf, fetchedValues, WireBroker, type WireOptions } from "../../support/brokers/wire_broker.ts";
@@ -182,9 +182,12 @@ function oneOfEachKind(root: string): string[] {
 async function prepare(root: string) {
   const live = `${root}/live`;
   const saved = `${root}/saved`;
-  const { logged, logger } = loggedLines();
-  const start = (options: WireOptions = {}) =>
-    WireBroker.start({ "node.id": 0, "log.dirs": [`${live}/home`, `${live}/other`] }, { logger, ...options });
+  const logged: LogLine[] = [];
+  const start = (options: WireOptions = {}) => {
+    // Each start gets a new logger, as a process does: a logger holds repeated lines back.
+    const { logger } = loggedLines(logged);
+    return WireBroker.start({ "node.id": 0, "log.dirs": [`${live}/home`, `${live}/other`] }, { logger, ...options });
+  };
   const first = await start();
   const { producerId } = (await fill(first)).identity;
   const right = await answersOf(first, producerId, () => false);

@@ -60,8 +60,7 @@ const noLimits: ConnectionLimits = {
 };
 
 /** Lines of at least `info` that are logged from now on, as a logger and as the list it fills. */
-export function loggedLines() {
-  const logged: LogLine[] = [];
+export function loggedLines(logged: LogLine[] = []) {
   const logger = createLogger({
     level: "info",
     format: "json",
