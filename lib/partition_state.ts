@@ -5,7 +5,7 @@
  *     <leader epoch, 8 hex>-<base offset, 20 decimal>.log   record batches; .index .timeindex .txnindex share the stem
  *     <stem>.remote                                         in place of a .log file that is in an object store
  *     <stem>.log.cut-<leader epoch>                         a tail or a dead segment that a takeover set aside
- *     <stem>.log.lost-<position>                            a crashed leader's last segment is missing; see LostSegment
+ *     <stem>.log.lost-<position>                            a crashed leader's last segment is lost; see LostSegment
  *     <leader epoch>-<node>-<manifest>-<WAL>-<log id>.wal   empty; the newest records may be in that write-ahead log
  *     <that name>.awaited-<base offset>                     that segment lacks records, because the WAL was damaged
  *     <that name>.given-up-<base offset>                    the same, and the next takeover lets consumers pass the gaps
@@ -71,7 +71,7 @@ export interface AwaitedWal extends WalPointer, SegmentName {
 }
 
 /**
- * A crashed leader's last segment, which a takeover has found missing. That segment has at least this epoch and base
+ * A crashed leader's last segment, which a takeover has found missing or damaged. That segment has at least this epoch and base
  * offset. The file of this name holds the segment's records that were only in a WAL, and may be empty.
  */
 export interface LostSegment extends SegmentName {

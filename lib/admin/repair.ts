@@ -3,7 +3,7 @@
 import type { Random } from "../base/clock.ts";
 import { silentLogger } from "../base/observability/logger.ts";
 import { offsetsText } from "../base/offset_range.ts";
-import { givenUpFile, recordedLosses } from "../broker/partitions/lost_records.ts";
+import { givenUpFile, recordedLosses, unreadableLastSegment } from "../broker/partitions/lost_records.ts";
 import { proposeClusterId, readClusterId, uuidText } from "../cluster/membership/cluster_id.ts";
 import {
   GROUP_SHARDS,
@@ -175,7 +175,17 @@ async function lostPartitions({ disk, dataFolder: home }: Search): Promise<Damag
 async function lostRecords(disk: Disk, folders: DataFolders): Promise<Damage[]> {
   const damages: Damage[] = [];
   for await (const { partition, folder, isDeleted } of partitionsOf(disk, folders)) {
-    const offsets = isDeleted ? [] : await recordedLosses(disk, folder);
+    if (isDeleted) continue;
+    const unreadable = await unreadableLastSegment(disk, folder);
+    if (unreadable !== undefined) {
+      damages.push({
+        files: [unreadable.path],
+        effect: `${partition} cannot be opened while its last segment gives I/O errors. Repairing renames that file. ` +
+          "The partition then opens, and its records count as lost until you put a copy back or repair again.",
+        repair: unreadable.setAside,
+      });
+    }
+    const offsets = await recordedLosses(disk, folder);
     if (offsets.length === 0 || (await readPartitionFolder(disk, folder)).state.awaitedWals.length > 0) continue;
     damages.push({
       files: [folder],

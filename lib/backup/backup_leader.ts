@@ -201,15 +201,20 @@ export class BackupLeader {
       await this.#requireMounted(held.state, acceptsLosses);
       await this.#ownership.checkRepository(held);
       const url = repositoryUrl(config, held.state)!;
-      let suspects = await this.#backUpOnce(held, url, { checksObjects }, progress);
-      for (let round = 0; round < HEALING_ROUNDS && suspects.length > 0; round++) {
-        await snapshots.heal(suspects);
-        suspects = await this.#backUpOnce(held, url, { followsHealing: true }, progress);
-      }
+      const backUpAndHeal = async (first: Round) => {
+        let suspects = await this.#backUpOnce(held, url, first, progress);
+        for (let round = 0; round < HEALING_ROUNDS && suspects.length > 0; round++) {
+          await snapshots.heal(suspects);
+          suspects = await this.#backUpOnce(held, url, { followsHealing: true }, progress);
+        }
+        return suspects;
+      };
+      const suspects = await backUpAndHeal({ checksObjects });
+      const offline = held.state.gaps.filter(({ cause }) => cause === "offline").map((gap) => ({ ...gap, offset: -1 }));
       // Restore what the backup has of the segments that stay unreadable. Their other records are then ordinary gaps.
-      if (acceptsLosses && suspects.some(({ offset }) => offset >= 0)) {
-        await snapshots.heal(suspects, true);
-        await this.#backUpOnce(held, url, { followsHealing: true }, progress);
+      if (acceptsLosses && suspects.length + offline.length > 0) {
+        await snapshots.heal([...suspects, ...offline], true);
+        await backUpAndHeal({ followsHealing: true });
       }
       if (acceptsLosses && held.state.gaps.length > 0) {
         const damaged = held.state.gaps.filter(isHole);

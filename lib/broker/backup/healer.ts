@@ -12,7 +12,7 @@ import { counter, type Metric } from "../../base/observability/metric.ts";
 import { intersection } from "../../base/offset_range.ts";
 import { ignoreLost } from "../../storage/remote/object_store.ts";
 import { type Disk, ignoreDiskError } from "../../volume/disk/disk.ts";
-import { givenUpFile } from "../partitions/lost_records.ts";
+import { givenUpFile, unreadableLastSegment } from "../partitions/lost_records.ts";
 import type { Partition } from "../partitions/partition.ts";
 import type { Partitions } from "../partitions/partitions.ts";
 import { hasFreeSpace } from "./download_space.ts";
@@ -58,14 +58,13 @@ export class Healer {
     const file = givenUpFile(disk, await partition.located());
     const asked = (await file.read()).value?.offsets;
     if (asked === undefined) return;
-    const lost = asked.flatMap((range) => intersection(partition.damage.lost, range));
-    for (const { firstOffset, endOffset } of lost) {
+    const pending = () => asked.flatMap((range) => intersection(partition.damage.lost, range));
+    for (const { firstOffset, endOffset } of pending()) {
       for (const offset of [firstOffset, endOffset - 1]) partition.openLog?.suspect(offset);
     }
-    const healedBefore = this.#healedSegments;
-    if (lost.length > 0) await this.heal(partition, true);
-    // If the backup has restored a part of the records, the next leader gives up the rest.
-    if (!this.#retries.has(partition) && this.#healedSegments === healedBefore) await disk.remove(file.path);
+    if (pending().length > 0) await this.heal(partition, true);
+    // If files have changed, the next leader gives up what is still lost.
+    if (pending().length === 0) await disk.remove(file.path);
   }
 
   /** Resolves when the attempt has ended, or the partition is hung. A failure is logged, and tried again. */
@@ -80,6 +79,9 @@ export class Healer {
     suspects.delete(partition);
     const hasBackups = config.get("backup.url") !== null;
     try {
+      if (acceptsLosses && partition.openLog === null) {
+        await (await unreadableLastSegment(disk, await partition.located()))?.setAside();
+      }
       const files = await partition.heal({
         acceptsLosses,
         backups: () => hasBackups ? backedUpLogs(this.options, partition.topicId, partition.index) : [],

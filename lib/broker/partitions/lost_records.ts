@@ -6,14 +6,19 @@ import {
   BEGUN_NAME,
   CHECKPOINT_NAME,
   CLEANER_CHECKPOINT_NAME,
+  cutAsideName,
   GIVEN_UP_NAME,
   parseSegmentFileName,
+  segmentFileName,
 } from "../../partition_state.ts";
 import { readManifest } from "../../storage/side_files/manifest.ts";
 import { readCheckpoint } from "../../storage/side_files/recovery_checkpoint.ts";
-import type { PartitionFolder } from "../../storage/takeover/partition_folder.ts";
-import type { ReadOnlyDisk } from "../../volume/disk/disk.ts";
+import { listedPartitionFolder, type PartitionFolder } from "../../storage/takeover/partition_folder.ts";
+import { readAt } from "../../volume/disk/copy_file.ts";
+import { type Disk, DiskError, ignoreGone, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { JsonFile } from "../../volume/disk/json_file.ts";
+
+const PIECE_BYTES = 64 * 1024;
 
 const givenUpSchema = z.object({ offsets: z.array(z.object({ firstOffset: z.int(), endOffset: z.int() })) });
 
@@ -26,6 +31,27 @@ export function givenUpFile(disk: ReadOnlyDisk, folder: string): JsonFile<z.infe
 export async function recordedLosses(disk: ReadOnlyDisk, folder: string): Promise<OffsetRange[]> {
   const lost = (await readCheckpoint(disk, folder)).value?.lost ?? [];
   return lost.length === 0 ? [] : rangesFrom(lost, (await readManifest(disk, folder)).value?.logStartOffset ?? 0);
+}
+
+/**
+ * Reads the part of the last segment that a takeover needs. Resolves to undefined unless that gives an I/O error.
+ * `setAside` durably renames the file, so that the next takeover finds the segment missing. @throws {DiskError}
+ */
+export async function unreadableLastSegment(disk: Disk, folder: string) {
+  const last = listedPartitionFolder(await disk.list(folder)).state.live.at(-1);
+  if (last === undefined || last.isRemote) return undefined;
+  const path = `${folder}/${segmentFileName(last.stem, "log")}`;
+  const { value: checkpoint } = await readCheckpoint(disk, folder);
+  let position = checkpoint?.segmentBase === last.baseOffset ? checkpoint.lastIndexEntry?.[1] ?? 0 : 0;
+  const piece = new Uint8Array(PIECE_BYTES);
+  try {
+    while (await readAt(disk, path, position, piece) === PIECE_BYTES) position += PIECE_BYTES;
+    return undefined;
+  } catch (error) {
+    if (!(error instanceof DiskError) || error.kind !== "io") return ignoreGone(error);
+  }
+  const setAside = () => disk.rename(path, cutAsideName(path, last.epoch)).then(() => disk.syncFolder(folder));
+  return { path, setAside };
 }
 
 /** Returns whether a cleanly closed partition has recorded a loss, or seems to lack a segment. @throws {DiskError} */

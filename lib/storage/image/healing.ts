@@ -44,6 +44,7 @@ import {
 import { snapshotFile } from "../side_files/producer_snapshot.ts";
 import { checkpointFile, readCheckpoint } from "../side_files/recovery_checkpoint.ts";
 import { type BoundedSegment, boundedSegments, type LogImage } from "./log_image.ts";
+import { readPartitionFolder } from "../takeover/partition_folder.ts";
 
 /** A log in a backup. Methods resolve to undefined for a lost object, and throw `StoreError` for other failures. */
 export interface BackedUpLog {
@@ -188,6 +189,13 @@ class Healing {
   /** Plans to rewrite segments without their lost records. Moves the log start offset past missing first segments. */
   async planSalvage(suspects: ReadonlySet<Segment>): Promise<this> {
     const { state, sync, indexing, exclusively } = this.parts;
+    const { live } = (await readPartitionFolder(state.disk, state.folder)).state;
+    // A file that has been put back is not given up.
+    this.#haveFilesChanged = live.some(({ baseOffset }) =>
+      state.damage.isLost(baseOffset) && state.segments.floor(baseOffset).baseOffset !== baseOffset &&
+      baseOffset >= state.manifest.logStartOffset
+    );
+    if (this.#haveFilesChanged) return this;
     await exclusively((rolling) => deleteRecords(state, sync, state.segments.first.baseOffset, rolling));
     for (const segment of state.segments.all.filter((one) => suspects.has(one) && sync.isFinished(one))) {
       const region = await this.#examine(segment);

@@ -67,7 +67,7 @@ export class LogCut implements Disposable {
     const shares = await this.#shares;
     if (shares === null) throw new DiskError("io", "read the share state of", folder);
     const { logEndOffset } = this.#end;
-    const logStartOffset = Math.min(state.logStartOffset, logEndOffset);
+    const logStartOffset = Math.min(state.manifest.logStartOffset, logEndOffset);
     const live = state.segments.all.filter((one) => one.baseOffset < logEndOffset && one.endOffset > logStartOffset);
     await sync.exclusively(async () => {
       for (const segment of live) if (segment.abortedChanged) await segment.saveAborted(fence);

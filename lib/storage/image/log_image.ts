@@ -135,6 +135,7 @@ export async function writeLog(
       logStartOffset,
       sealedSizes: new Map(segments.map((segment) => [logNameOf(segment), segment.bytes])),
       damaged: segments.filter(({ isDamaged }) => isDamaged).map(logNameOf),
+      lost: image.beyondRepair?.length ? image.beyondRepair : undefined,
     }),
     ...cleaner ? [cleanerCheckpointFile(folder, cleaner)] : [],
   ];

@@ -13,6 +13,7 @@ import {
   CLEANER_CHECKPOINT_NAME,
   logFileName,
   MANIFEST_NAME,
+  parseSegmentFileName,
   segmentFileName,
   SNAPSHOT_NAME,
 } from "../../partition_state.ts";
@@ -149,8 +150,9 @@ export async function readLog(takeover: Takeover, folder: FoundFolder, awaited: 
     const { disk, hasDeposed: hasCrashed } = fence;
     const lost = folder.checkpoint?.lost ?? [];
     const { returned, hasTransactions } = await findReturned(segments, lost);
-    // The state of transactions was derived without the returned records, so only a scan of the whole log is right.
-    const scansAll = hasTransactions || (returned.length > 0 && folder.snapshot?.undecided !== undefined);
+    // If markers have returned or are lost, only a scan of the whole log finds the state of the transactions.
+    const scansAll = hasTransactions || (returned.length > 0 && folder.snapshot?.undecided !== undefined) ||
+      hasLostAborts(folder);
     const hints = scansAll
       ? { checkpoint: null, snapshot: folder.snapshot && { ...folder.snapshot, offset: null } }
       : {};
@@ -175,6 +177,14 @@ export async function readLog(takeover: Takeover, folder: FoundFolder, awaited: 
     await Promise.all(segments.map((segment) => segment.close()));
     throw error;
   }
+}
+
+/** Whether a segment with abort markers is missing together with its .txnindex. Compaction merges such segments. */
+function hasLostAborts({ state: { live, orphans }, snapshot, cleaner }: FoundFolder): boolean {
+  if (!snapshot?.abortedIn.length || cleaner !== null || live.length === 0) return false;
+  const indexes = orphans.map(({ name }) => parseSegmentFileName(name)!).filter(({ suffix }) => suffix === "txnindex");
+  const present = new Set([...live, ...indexes].map(({ baseOffset }) => baseOffset));
+  return snapshot.abortedIn.some((baseOffset) => baseOffset > live[0].baseOffset && !present.has(baseOffset));
 }
 
 /** Reads the side files. @throws {FencedError} if they have a higher epoch */

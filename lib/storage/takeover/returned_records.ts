@@ -21,9 +21,11 @@ export async function completeLostSegments(fence: Fence, { state, names }: Parti
   for (const name of names) {
     const lost = parseLostSegment(name);
     if (lost === null) continue;
-    const segment = state.live.findLast(({ baseOffset }) => baseOffset < lost.baseOffset + SKIPPED_OFFSETS);
-    if (!segment?.endOffset || segment.isRemote || segment.epoch < lost.epoch) continue;
-    if (segment.baseOffset < lost.baseOffset) continue;
+    const candidates = state.live.filter(({ epoch, baseOffset }) =>
+      epoch >= lost.epoch && baseOffset >= lost.baseOffset && baseOffset < lost.baseOffset + SKIPPED_OFFSETS
+    );
+    const segment = candidates.findLast(({ epoch }) => epoch === candidates[0].epoch);
+    if (!segment?.endOffset || segment.isRemote) continue;
     const path = `${fence.folder}/${name}`;
     const piece = { segmentBase: lost.baseOffset, position: lost.position, batches: await fence.disk.readFile(path) };
     const { mended, gaps } = await examineSealed(fence, segment, {

@@ -4,9 +4,10 @@ import { basename } from "node:path";
 import { difference, intersection, type OffsetRange, union } from "../../base/offset_range.ts";
 import {
   awaitedWalName,
+  BEGUN_NAME,
+  GIVEN_UP_NAME,
   isTemporaryName,
   lostSegmentName,
-  MANIFEST_NAME,
   parseAwaitedWal,
   parseLostSegment,
   parseSegmentFileName,
@@ -63,7 +64,7 @@ export function planTakeover(found: FoundLog, leaderEpoch: number, handover: Han
     unsyncedPosition: handover?.syncedOffset === logEndOffset ? null : unsyncedPositionOf(found, logEndOffset),
     isCheckpointRight: !hasNewLoss && isCheckpointRight(found, extent, leaderEpoch),
     suspectOffsets: suspectOffsetsOf(found, extent, kept, lost),
-    leftovers: leftoversOf(found, extent, new Set([...stems, segmentStem(leaderEpoch, logEndOffset)])),
+    leftovers: leftoversOf(found, { ...extent, lost }, new Set([...stems, segmentStem(leaderEpoch, logEndOffset)])),
   };
 }
 
@@ -89,8 +90,9 @@ function extentFound(found: FoundLog): Extent {
   const noteMissing = (firstOffset: number, endOffset: number) => {
     if (firstOffset < endOffset) missing.push({ firstOffset, endOffset });
   };
-  const isStartKnown = manifest !== null || !names.has(MANIFEST_NAME);
-  const isRecorded = isStartKnown && (hasOwnSideFiles(found) || logStartOffset === logEndOffset);
+  // Other programs do not record every deletion. In a log of kaas, a lost record of one is better reported than assumed.
+  const isRecorded = hasOwnSideFiles(found) || names.has(BEGUN_NAME) ||
+    (manifest !== null && logStartOffset === logEndOffset);
   const deletedOffset = isRecorded ? formerStart : logStartOffset;
   noteMissing(deletedOffset, logStartOffset);
   const end = Math.max(logEndOffset, syncedOffset) + (isEndUnknown(found) ? SKIPPED_OFFSETS : 0);
@@ -114,8 +116,17 @@ function lostOffsetsOf({ segments, expectedSizes, scan, stillLost }: FoundLog, e
   return union(intersection([...extent.missing, ...vanished, ...scan.gaps, ...stillLost], bounds));
 }
 
-/** Returns the file that awaits a crashed leader's missing last segment; null if there is none. See `LostSegment`. */
+/** Returns the file that awaits a good copy of a crashed leader's last segment, or null. See `LostSegment`. */
 export function lostSegmentFile(folder: string, found: FoundLog): Replacement | null {
+  const last = found.segments.at(-1);
+  const patch = found.replay.patches.at(-1);
+  if (last && patch && !found.newlyAwaited && found.scan.gaps.some(({ endOffset }) => endOffset > last.baseOffset)) {
+    const { epoch, baseOffset } = last;
+    return {
+      path: `${folder}/${lostSegmentName({ epoch, baseOffset, position: patch.position })}`,
+      bytes: patch.bytes,
+    };
+  }
   if (!lacksLastSegment(found) || !isEndUnknown(found)) return null;
   const { manifest, checkpoint, replay: { orphaned } } = found;
   const baseOffset = Math.max(foundEndOf(found), checkpoint?.segmentBase ?? 0, orphaned?.baseOffset ?? 0);
@@ -190,7 +201,7 @@ function suspectOffsetsOf(
 /** @param stems the file names, without suffix, of the segments that stay in the log */
 function leftoversOf(
   { state, names, awaited }: FoundLog,
-  { deletedOffset }: Extent,
+  { deletedOffset, lost }: Pick<TakeoverPlan, "deletedOffset" | "lost">,
   stems: ReadonlySet<string>,
 ): Leftover[] {
   const dead = new Set(state.segments.filter(({ live }) => !live).map(({ stem }) => segmentFileName(stem, "log")));
@@ -202,6 +213,7 @@ function leftoversOf(
     if (parseWalPointer(name) !== null) return { name, kind: "WAL pointer" };
     const isNoLongerAwaited = parseAwaitedWal(name) !== null && !awaitedNames.includes(name);
     const isDeleted = (parseLostSegment(name)?.baseOffset ?? Infinity) < deletedOffset;
-    return isNoLongerAwaited || isDeleted || isTemporaryName(name) ? { name, kind: "other" } : [];
+    const isSettled = name === GIVEN_UP_NAME && lost.length === 0;
+    return isNoLongerAwaited || isDeleted || isSettled || isTemporaryName(name) ? { name, kind: "other" } : [];
   });
 }

@@ -367,25 +367,28 @@ for (const reader of ["a consumer", "the background verification"]) {
   });
 }
 
-for (const operation of ["read", "open-read"]) {
-  Deno.test(`--accept-data-loss restores the backup's part of a file whose ${operation} fails, and drops the rest`, async () => {
+for (const [operation, place] of [["read", "sealed"], ["open-read", "sealed"], ["read", "last"]]) {
+  Deno.test(`--accept-data-loss restores the backup's part of a ${place} segment whose ${operation} fails, and drops the rest`, async () => {
     using store = temporaryFolder();
     const disk = new HookedDisk();
     await using wire = await WireBroker.start({ "backup.url": store.url, ...onRequest }, { disk });
     await backedUp(wire, "abcde", {});
     await write(wire, "t", "fghij", VALUE_BYTES);
-    await wire.restart();
-    await write(wire, "t", "k");
     const [path] = segmentsOf(wire);
     // The error belongs to the file, not to its name. The handle keeps the inode number from being reused.
     using file = Deno.openSync(path);
     const { ino } = file.statSync();
     const fail = failing(operation, /\.log$/);
-    disk.hook = (name, other) =>
-      statSync(other, { throwIfNoEntry: false })?.ino === ino ? fail(name, other) : undefined;
-    assert.equal((await wire.fetch("t", 0)).errorCode, ErrorCode.KAFKA_STORAGE_ERROR);
-    await until(async () => /t\/0 lacks offsets 0 to 9/.test((await tryAdmin("health", wire)).out), "health");
+    const beginFailing = () =>
+      disk.hook = (name, other) =>
+        statSync(other, { throwIfNoEntry: false })?.ino === ino ? fail(name, other) : undefined;
+    await whileStopped(wire, () => place === "last" && beginFailing());
+    if (place === "sealed") await write(wire, "t", "k").then(beginFailing);
+    await until(async () => (await wire.fetch("t", 0)).errorCode === ErrorCode.KAFKA_STORAGE_ERROR, "the error");
+    const problem = place === "last" ? /t\/0 .*cannot be opened/ : /t\/0 lacks offsets 0 to 9/;
+    await until(async () => problem.test((await tryAdmin("health", wire)).out), "health");
     await admin("backup run --accept-data-loss", wire);
+    if (place === "last") await write(wire, "t", "k");
     assert.deepEqual(await valuesOf(wire, "t"), [..."abcdek"]);
     await until(async () => (await tryAdmin("health", wire)).code === 0, "health to recover");
   });

@@ -4,9 +4,9 @@ import assert from "node:assert/strict";
 import { readFileSync, truncateSync, writeFileSync } from "node:fs";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { contains } from "../../../../lib/base/offset_range.ts";
-import { logFileName } from "../../../../lib/partition_state.ts";
+import { GIVEN_UP_NAME, logFileName, segmentStem } from "../../../../lib/partition_state.ts";
 import type { PartitionLog } from "../../../../lib/storage/partition_log.ts";
-import { batchOf, type Bench, endMarker, numbers, offsetsOf, produce, read, storageTest } from "../support.ts";
+import { batchOf, type Bench, damage, endMarker, numbers, offsetsOf, produce, read, storageTest } from "../support.ts";
 
 const BASE_OFFSETS = [0, 2, 4];
 const endings = {
@@ -89,6 +89,106 @@ storageTest("A segment that was truncated is served again if it is overwritten w
     const log = await bench.takeOver(3);
     assert.deepEqual([await offsetsOf(log), log.lostOffsets], [numbers(0, 7), []], `segment ${baseOffset}`);
     await log.relinquish();
+  }
+});
+
+for (const lost of [["manifest.json"], ["manifest.json", "recovery-checkpoint.json"]]) {
+  storageTest(`The oldest segment returns although ${lost.join(" and ")} had no content meanwhile`, async (bench) => {
+    await (await threeSegments(bench)).relinquish();
+    const putBack = lose(bench, [0]);
+    for (const name of lost) truncateSync(bench.path(name));
+    const damaged = await bench.takeOver(2);
+    assert.deepEqual(damaged.lostOffsets, [{ firstOffset: 0, endOffset: 2 }]);
+    await damaged.relinquish();
+    putBack();
+    const log = await bench.takeOver(3);
+    assert.deepEqual(await offsetsOf(log), numbers(0, 6));
+    await log.relinquish();
+  });
+}
+
+storageTest("Accepting the loss of the oldest segment keeps that segment if it has been put back", async (bench) => {
+  await (await threeSegments(bench)).relinquish();
+  const putBack = lose(bench, [0]);
+  const log = await bench.takeOver(2, {}, { onSuspect() {} });
+  putBack();
+  log.suspect(0);
+  const never = () => Promise.reject(new Error("there is no backup"));
+  await log.heal({ acceptsLosses: true, backups: () => [], storedExtent: never, hasFreeSpace: never });
+  await log.abandon();
+  const next = await bench.takeOver(3);
+  assert.deepEqual(await offsetsOf(next), numbers(0, 6));
+  await next.relinquish();
+});
+
+storageTest("A request to give records up is dropped if they return first", async (bench) => {
+  await (await threeSegments(bench)).relinquish();
+  const putBack = lose(bench, [2]);
+  await (await bench.takeOver(2)).relinquish();
+  bench.writeJson(GIVEN_UP_NAME, { offsets: [{ firstOffset: 2, endOffset: 4 }] });
+  putBack();
+  const log = await bench.takeOver(3);
+  await log.tidy();
+  assert.equal(bench.names().includes(GIVEN_UP_NAME), false);
+  await log.relinquish();
+});
+
+storageTest("A compacted log keeps its tombstones while its oldest segment is missing", async (bench) => {
+  await (await threeSegments(bench)).relinquish();
+  lose(bench, [0]);
+  const log = await bench.takeOver(2, { compacts: true, minCleanableDirtyRatio: 0 });
+  assert.equal((await log.cleanable()).isDue, false);
+  await log.deleteRecords(2);
+  assert.equal((await log.cleanable()).isDue, true);
+  await log.relinquish();
+});
+
+storageTest(
+  "Retention removes a loss at the end of an idle log, but not before the next segment is old",
+  async (bench) => {
+    await (await threeSegments(bench)).relinquish();
+    lose(bench, [4]);
+    const log = await bench.takeOver(2, { retentionMs: 3_600_000 });
+    bench.clock.nowMs = Date.now();
+    assert.equal((await log.enforceRetention()).logStartOffset, 2);
+    bench.clock.nowMs += 7_200_000;
+    assert.deepEqual([(await log.enforceRetention()).logStartOffset, log.lostOffsets], [6, []]);
+    await log.relinquish();
+  },
+);
+
+storageTest("Retention reports a segment that was removed from an open log", async (bench) => {
+  await (await threeSegments(bench)).relinquish();
+  let isSuspect = false;
+  const log = await bench.takeOver(2, { retentionMs: 1 }, { onSuspect: () => isSuspect = true });
+  await log.loadSegments();
+  lose(bench, [0]);
+  await log.enforceRetention();
+  assert.ok(isSuspect);
+  await log.relinquish();
+});
+
+storageTest("Without backups, a corrupt batch is found when a consumer asks for it a second time", async (bench) => {
+  await (await threeSegments(bench)).relinquish();
+  damage(bench.path(logFileName(1, 0)), 2 * batchOf(1).length - 1);
+  const log = await bench.takeOver(2);
+  for (const offset of [0, 1]) (await read(log, { offset, maxBytes: 1 })).release();
+  await assert.rejects(read(log, { offset: 1 }));
+  assert.deepEqual(log.lostOffsets, [{ firstOffset: 1, endOffset: 2 }]);
+  await log.relinquish();
+});
+
+storageTest("Aborted records are not served as committed if their marker is lost with its .txnindex", async (bench) => {
+  const log = await bench.takeOver(1);
+  const aborted = batchOf(2, { producerId: 7, producerEpoch: 0, baseSequence: 0, isTransactional: true });
+  for (const batch of [aborted, endMarker(7, "abort"), batchOf(1)]) await produce(log, batch).then(() => log.roll());
+  await log.relinquish();
+  for (const name of bench.names()) if (name.startsWith(segmentStem(1, 2))) Deno.removeSync(bench.path(name));
+  for (const epoch of [2, 3]) {
+    const next = await bench.takeOver(epoch);
+    await assert.rejects(read(next, { limit: "lastStableOffset" }));
+    assert.deepEqual(next.undecidedOffsets, [{ firstOffset: 0, endOffset: 3 }]);
+    await next.relinquish();
   }
 });
 

@@ -131,6 +131,32 @@ for (const isOpen of [true, false]) {
   });
 }
 
+clusterTest(
+  "An undeleted topic and a clone report the same losses, and accept the files",
+  oneBroker,
+  async (cluster) => {
+    const [broker] = cluster.brokers;
+    const [path] = await threeSegments(cluster);
+    await broker.terminate();
+    const putBack = moveAway(cluster, path);
+    await broker.restart();
+    for (const command of ["clone t copy", "delete t --yes", "undelete t"]) {
+      await adminText(
+        `topics ${command}`,
+        broker,
+      );
+    }
+    for (const topic of ["t", "copy"]) {
+      await onWire(broker, (wire) => wire.opened(topic));
+      await untilReported(broker, new RegExp(`${topic}/0 lacks offsets 0 to 1`));
+    }
+    await broker.terminate();
+    putBack();
+    await broker.restart();
+    assert.equal(await lettersOf(cluster), "abcdef");
+  },
+);
+
 for (const folder of ["t", "t/0"]) {
   clusterTest(`The folder ${folder} is served again if it is put back after a crash`, oneBroker, async (cluster) => {
     const [broker] = cluster.brokers;

@@ -425,6 +425,26 @@ Deno.test("Consumers skip records whose loss was accepted, after a crash at any 
   }
 });
 
+Deno.test("A shortened segment that is replaced with a good copy keeps the records that were only in the WAL", async () => {
+  const { world, leader } = await WalWorld.create({ partitions: 2 });
+  await leader.write();
+  await world.pass(40_000, 1000);
+  leader.disk.hang(/^write .*log$/);
+  await leader.write();
+  await world.crash();
+  const folder = folderOfPartition(1);
+  const path = `${folder}/${(await readPartitionFolder(world.disk, folder)).state.live.at(-1)!.stem}.log`;
+  const intact = await world.disk.readFile(path);
+  await world.setFile(path, intact.slice(0, 20));
+  const successor = await world.node(0).lead();
+  assert.notDeepEqual(successor.logs[1].lostOffsets, []);
+  await successor.wal.sweep(world.areNeeded);
+  await successor.write([1]);
+  await successor.stop();
+  await world.setFile(path, intact);
+  await assertRecovers(world);
+});
+
 Deno.test("A lost segment that is put back gets its records that were only in the WAL, after a crash at any call", async () => {
   for (let point = 1, hasCrashed = true; hasCrashed; point++) {
     const world = await crashedWorld();
