@@ -6,7 +6,7 @@
 import { backedUpLogs, type CopiesOptions } from "../../backup/segment_copies.ts";
 import { KeyedMutex } from "../../base/async/mutex.ts";
 import { Backoff } from "../../base/async/retry.ts";
-import type { Clock } from "../../base/clock.ts";
+import { type Clock, until } from "../../base/clock.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
 import { counter, type Metric } from "../../base/observability/metric.ts";
 import { intersection } from "../../base/offset_range.ts";
@@ -19,6 +19,8 @@ import { hasFreeSpace } from "./download_space.ts";
 
 /** How often a partition with lost records is checked for a request of `kaas repair`. */
 const REPAIR_CHECK_MS = 5000;
+/** A stalled partition is opened again after a backoff of up to 15 s. */
+const REOPENING = { intervalMs: 100, timeoutMs: 20_000 };
 
 interface HealerOptions extends CopiesOptions {
   readonly disk: Disk;
@@ -72,6 +74,19 @@ export class Healer {
     await partition.unlessHung(this.#healing.run(partition.folder, () => this.#attempt(partition, acceptsLosses)));
   }
 
+  /** Lets a partition open without its last segment, if that is unreadable. @throws {DiskError} */
+  async #setUnreadableAside(partition: Partition): Promise<void> {
+    const { disk, clock, partitions } = this.options;
+    const unreadable = await unreadableLastSegment(disk, await partition.located());
+    if (unreadable === undefined) return;
+    await unreadable.setAside();
+    await until(clock, async () => {
+      const led = partitions.get(partition.topic, partition.index);
+      await led?.opened();
+      return led?.state !== "stalled";
+    }, REOPENING);
+  }
+
   async #attempt(partition: Partition, acceptsLosses: boolean): Promise<void> {
     const { disk, clock, config, logger, stores, suspects } = this.options;
     const named = { topic: partition.topic, partition: partition.index };
@@ -79,9 +94,7 @@ export class Healer {
     suspects.delete(partition);
     const hasBackups = config.get("backup.url") !== null;
     try {
-      if (acceptsLosses && partition.openLog === null) {
-        await (await unreadableLastSegment(disk, await partition.located()))?.setAside();
-      }
+      if (acceptsLosses && partition.openLog === null) await this.#setUnreadableAside(partition);
       const files = await partition.heal({
         acceptsLosses,
         backups: () => hasBackups ? backedUpLogs(this.options, partition.topicId, partition.index) : [],
