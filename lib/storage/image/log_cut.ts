@@ -83,7 +83,11 @@ export class LogCut implements Disposable {
     await fence.check();
     if (state.phase === "closed" || state.isHealing) throw new DiskError("closed", "list", folder);
     const { lost, suspects } = state.damage;
-    const beyondRepair = difference(lost, Array.from(suspects, rangeOf));
+    // The offsets before the first segment are examined together with that segment.
+    const front = suspects.has(state.segments.first)
+      ? [{ firstOffset: 0, endOffset: state.segments.first.baseOffset }]
+      : [];
+    const beyondRepair = difference(lost, [...front, ...Array.from(suspects, rangeOf)]);
     return {
       ...this.#end,
       logStartOffset,
