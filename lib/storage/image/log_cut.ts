@@ -67,7 +67,7 @@ export class LogCut implements Disposable {
     const shares = await this.#shares;
     if (shares === null) throw new DiskError("io", "read the share state of", folder);
     const { logEndOffset } = this.#end;
-    const logStartOffset = Math.min(state.logStartOffset, logEndOffset);
+    const logStartOffset = Math.min(state.manifest.logStartOffset, logEndOffset);
     const live = state.segments.all.filter((one) => one.baseOffset < logEndOffset && one.endOffset > logStartOffset);
     await sync.exclusively(async () => {
       for (const segment of live) if (segment.abortedChanged) await segment.saveAborted(fence);
@@ -83,7 +83,11 @@ export class LogCut implements Disposable {
     await fence.check();
     if (state.phase === "closed" || state.isHealing) throw new DiskError("closed", "list", folder);
     const { lost, suspects } = state.damage;
-    const beyondRepair = difference(lost, Array.from(suspects, rangeOf));
+    // The offsets before the first segment are examined together with that segment.
+    const front = suspects.has(state.segments.first)
+      ? [{ firstOffset: 0, endOffset: state.segments.first.baseOffset }]
+      : [];
+    const beyondRepair = difference(lost, [...front, ...Array.from(suspects, rangeOf)]);
     return {
       ...this.#end,
       logStartOffset,
