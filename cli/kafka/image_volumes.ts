@@ -3,8 +3,8 @@
  * not name that folder. Records in any other folder would be lost with the container.
  */
 
-import { dirname } from "node:path/posix";
-import { resolve } from "node:path";
+// An image is always of Linux.
+import { resolve } from "node:path/posix";
 import { UsageError } from "../../lib/base/command_errors.ts";
 import type { Logger } from "../../lib/base/observability/logger.ts";
 import { clusterFolderOf } from "../../lib/volume/layout.ts";
@@ -83,5 +83,5 @@ async function deviceAbove(machine: Machine, path: string): Promise<number | nul
 }
 
 function parentOf(path: string): string {
-  return dirname(path.startsWith("/") ? path : resolve(path));
+  return resolve(path, "..");
 }

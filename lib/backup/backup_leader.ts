@@ -12,13 +12,13 @@
  * unneeded on the volume while it still held the fence.
  */
 
-import { fileURLToPath } from "node:url";
 import { ACCEPT_DATA_LOSS } from "../base/advice.ts";
 import { Mutex } from "../base/async/mutex.ts";
 import type { Random } from "../base/clock.ts";
 import { backedUpOffsetsFile } from "../cluster/topics/backed_up_offsets.ts";
 import type { DataFolders } from "../cluster/topics/data_folders.ts";
 import type { FolderTopicStore, TopicIdentity } from "../cluster/topics/topic_store.ts";
+import { folderOfUrl } from "../config/backup_settings.ts";
 import type { BrokerConfig } from "../config/broker_config.ts";
 import { ignoreLost, StoreError } from "../storage/remote/object_store.ts";
 import { DiskError, ignoreDiskError } from "../volume/disk/disk.ts";
@@ -566,8 +566,8 @@ export class BackupLeader {
     const url = repositoryUrl(config, state);
     if (url !== state.url || !url.startsWith("file:")) return;
     // List on the object store's thread first, so that a hung mount blocks only that thread.
-    if ((await this.options.stores.names(url)).length > 0 || await exists(disk, fileURLToPath(url))) return;
-    if (beginsAnew) return await makeDurableFolder(disk, fileURLToPath(url));
+    if ((await this.options.stores.names(url)).length > 0 || await exists(disk, folderOfUrl(url))) return;
+    if (beginsAnew) return await makeDurableFolder(disk, folderOfUrl(url));
     const advice = `mount its volume, or start over with "kaas backup run ${ACCEPT_DATA_LOSS}"`;
     throw new StoreError("unavailable", url, `the folder is gone; ${advice}`);
   }

@@ -7,5 +7,6 @@ const CLIENT_LEFT = ["ConnectionAborted", "ConnectionReset", "NotConnected"];
  * without a pause, or a few resets a second would keep all other clients out.
  */
 export function hasClientLeft(error: unknown): boolean {
-  return error instanceof Error && CLIENT_LEFT.includes(error.name);
+  // macOS and Wine answer EINVAL when Deno asks for the address of a connection that was reset.
+  return error instanceof Error && (CLIENT_LEFT.includes(error.name) || /^invalid argument/i.test(error.message));
 }

@@ -9,6 +9,7 @@ import * as z from "zod";
 import type { Logger } from "../../base/observability/logger.ts";
 import { refuseUnfinishedRestore } from "../../cluster/controller/startup_checks.ts";
 import { brokersFolder } from "../../cluster/membership/membership.ts";
+import { folderOfUrl } from "../../config/backup_settings.ts";
 import { BrokerConfig } from "../../config/broker_config.ts";
 import { dataFoldersOf } from "../../config/data_folder_settings.ts";
 import { brokerSynonyms } from "../../config/topic_settings.ts";

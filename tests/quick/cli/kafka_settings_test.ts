@@ -1,6 +1,7 @@
 /** Files and variables that were written for Apache Kafka. */
 
 import assert from "node:assert/strict";
+import { resolve } from "node:path";
 import type { StartSettings } from "../../../cli/broker_settings.ts";
 import type { CommandContext } from "../../../cli/command_context.ts";
 import { warnOfLostRecords } from "../../../cli/kafka/image_volumes.ts";
@@ -21,8 +22,10 @@ function gather(flags: Record<string, unknown>, environment: Texts, files: Texts
     Promise.resolve(
       paths.some((one) => isUnder(one, path)) ? volumes.findLastIndex((one) => isUnder(path, one)) : null,
     );
-  const readTextFile = (path: string) =>
-    path in files ? Promise.resolve(files[path]) : Promise.reject(new Deno.errors.NotFound(path));
+  const readTextFile = (path: string) => {
+    const text = Object.entries(files).find(([name]) => resolve(name) === resolve(path))?.[1];
+    return text === undefined ? Promise.reject(new Deno.errors.NotFound(path)) : Promise.resolve(text);
+  };
   return gatherSettings(flags, { environment, readTextFile, deviceOf } as CommandContext);
 }
 
