@@ -3,7 +3,7 @@
  * on stdout and logs to stderr, so only its parent can control it. It ends when the parent does.
  */
 
-import { systemClock } from "../../lib/base/clock.ts";
+import { finishesWithin, keepAlive, systemClock } from "../../lib/base/clock.ts";
 import { createLogger, errorText } from "../../lib/base/observability/logger.ts";
 import { reportUnhandled, stopSignals } from "../exit.ts";
 import { processTerminal } from "../terminal.ts";
@@ -11,6 +11,7 @@ import { TestCluster } from "./test_cluster.ts";
 
 /** File operations in flight can add to a folder while it is being removed. */
 const REMOVAL_TRIES = 5;
+const STOP_MS = 5000;
 
 const [dataFolder] = Deno.args;
 const { out, err } = processTerminal();
@@ -27,7 +28,9 @@ async function answer({ id, method, args }: { id: number; method: keyof TestClus
   }
 }
 
-function end(): never {
+async function end(): Promise<never> {
+  // Windows removes no folder that has an open file.
+  if (Deno.build.os === "windows") await keepAlive(finishesWithin(systemClock, STOP_MS, cluster.stop()));
   for (let tries = 0; tries < REMOVAL_TRIES; tries++) {
     try {
       Deno.removeSync(dataFolder, { recursive: true });
@@ -45,4 +48,4 @@ for await (const text of Deno.stdin.readable.pipeThrough(new TextDecoderStream()
   rest = lines.pop()!;
   for (const line of lines) void answer(JSON.parse(line)).then((reply) => out(`${JSON.stringify(reply)}\n`));
 }
-end();
+await end();

@@ -9,7 +9,7 @@ import type { Broker } from "../../lib/broker/handlers/shared/served_broker.ts";
 import { createTopic } from "../../lib/broker/handlers/shared/topic_creation.ts";
 import type { BrokerInternals, Instruments } from "../../lib/broker/instruments.ts";
 import { replicasOf } from "../../lib/broker/partitions/assignment_view.ts";
-import { startBroker } from "../../lib/broker/start_broker.ts";
+import { type RunningBroker, startBroker } from "../../lib/broker/start_broker.ts";
 import type { Disk } from "../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { resolveSettings } from "../broker_settings.ts";
@@ -34,6 +34,7 @@ export class TestCluster {
   readonly #clock = new SkippingClock();
   readonly #refusals: ProduceErrors = new Map();
   readonly #nodes: BrokerInternals[] = [];
+  readonly #running: RunningBroker[] = [];
   #registryUrl: string | undefined;
 
   constructor(private readonly dataFolder: string, private readonly logger: Logger) {}
@@ -109,6 +110,11 @@ export class TestCluster {
     }
   }
 
+  /** Stops the brokers, which closes their files. */
+  async stop(): Promise<void> {
+    await Promise.allSettled(this.#running.map((broker) => broker.stop()));
+  }
+
   async #startBroker(nodeId: number, settings: Settings): Promise<string> {
     const resolved = resolveSettings({
       flags: { "data": [this.dataFolder], "node-id": [`${nodeId}`] },
@@ -127,6 +133,7 @@ export class TestCluster {
       disk: unsyncedDisk(nodeId),
       clock: { ...systemClock, wallMs: this.#clock.wallMs },
     });
+    this.#running.push(running);
     this.#registryUrl ??= startRegistry(running, resolved, this.logger)?.url;
     const [{ advertisedHost, advertisedPort }] = this.#nodes[nodeId].broker.listeners;
     this.logger.info("kaas broker started", { nodeId, port: advertisedPort });
