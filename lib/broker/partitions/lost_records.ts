@@ -17,6 +17,7 @@ import { listedPartitionFolder, type PartitionFolder } from "../../storage/takeo
 import { readAt } from "../../volume/disk/copy_file.ts";
 import { type Disk, DiskError, ignoreGone, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { JsonFile } from "../../volume/disk/json_file.ts";
+import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 
 const PIECE_BYTES = 64 * 1024;
 
@@ -38,7 +39,7 @@ export async function recordedLosses(disk: ReadOnlyDisk, folder: string): Promis
  * `setAside` durably renames the file, so that the next takeover finds the segment missing. @throws {DiskError}
  */
 export async function unreadableLastSegment(disk: Disk, folder: string) {
-  const last = listedPartitionFolder(await disk.list(folder)).state.live.at(-1);
+  const last = listedPartitionFolder(await listIfExists(disk, folder)).state.live.at(-1);
   if (last === undefined || last.isRemote) return undefined;
   const path = `${folder}/${segmentFileName(last.stem, "log")}`;
   const { value: checkpoint } = await readCheckpoint(disk, folder);
