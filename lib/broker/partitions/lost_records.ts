@@ -19,7 +19,7 @@ import { type Disk, DiskError, ignoreGone, type ReadOnlyDisk } from "../../volum
 import { JsonFile } from "../../volume/disk/json_file.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 
-const PIECE_BYTES = 64 * 1024;
+const PIECE_BYTES = 1024 * 1024;
 
 const givenUpSchema = z.object({ offsets: z.array(z.object({ firstOffset: z.int(), endOffset: z.int() })) });
 
