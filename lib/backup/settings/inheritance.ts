@@ -5,11 +5,11 @@
  * A backup's file is made from the settings in force, so it passes inherited settings on to the next restore.
  */
 
-import { fileURLToPath } from "node:url";
 import * as z from "zod";
 import type { Logger } from "../../base/observability/logger.ts";
 import { refuseUnfinishedRestore } from "../../cluster/controller/startup_checks.ts";
 import { brokersFolder } from "../../cluster/membership/membership.ts";
+import { folderOfUrl } from "../../config/backup_settings.ts";
 import { BrokerConfig } from "../../config/broker_config.ts";
 import { dataFoldersOf } from "../../config/data_folder_settings.ts";
 import { brokerSynonyms } from "../../config/topic_settings.ts";
@@ -158,7 +158,7 @@ function withInherited({ config, logger }: Setup, { settings, repository = "", i
 }
 
 async function isUnmounted(disk: ReadOnlyDisk, url: string | null | undefined): Promise<boolean> {
-  return url?.startsWith("file:") === true && !await exists(disk, fileURLToPath(url));
+  return url?.startsWith("file:") === true && !await exists(disk, folderOfUrl(url));
 }
 
 /**

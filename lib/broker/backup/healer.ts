@@ -6,19 +6,21 @@
 import { backedUpLogs, type CopiesOptions } from "../../backup/segment_copies.ts";
 import { KeyedMutex } from "../../base/async/mutex.ts";
 import { Backoff } from "../../base/async/retry.ts";
-import type { Clock } from "../../base/clock.ts";
+import { type Clock, until } from "../../base/clock.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
 import { counter, type Metric } from "../../base/observability/metric.ts";
 import { intersection } from "../../base/offset_range.ts";
 import { ignoreLost } from "../../storage/remote/object_store.ts";
 import { type Disk, ignoreDiskError } from "../../volume/disk/disk.ts";
-import { givenUpFile } from "../partitions/lost_records.ts";
+import { givenUpFile, unreadableLastSegment } from "../partitions/lost_records.ts";
 import type { Partition } from "../partitions/partition.ts";
 import type { Partitions } from "../partitions/partitions.ts";
 import { hasFreeSpace } from "./download_space.ts";
 
 /** How often a partition with lost records is checked for a request of `kaas repair`. */
 const REPAIR_CHECK_MS = 5000;
+/** A stalled partition is opened again after a backoff of up to 15 s. */
+const REOPENING = { intervalMs: 100, timeoutMs: 20_000 };
 
 interface HealerOptions extends CopiesOptions {
   readonly disk: Disk;
@@ -58,19 +60,31 @@ export class Healer {
     const file = givenUpFile(disk, await partition.located());
     const asked = (await file.read()).value?.offsets;
     if (asked === undefined) return;
-    const lost = asked.flatMap((range) => intersection(partition.damage.lost, range));
-    for (const { firstOffset, endOffset } of lost) {
+    const pending = () => asked.flatMap((range) => intersection(partition.damage.lost, range));
+    for (const { firstOffset, endOffset } of pending()) {
       for (const offset of [firstOffset, endOffset - 1]) partition.openLog?.suspect(offset);
     }
-    const healedBefore = this.#healedSegments;
-    if (lost.length > 0) await this.heal(partition, true);
-    // If the backup has restored a part of the records, the next leader gives up the rest.
-    if (!this.#retries.has(partition) && this.#healedSegments === healedBefore) await disk.remove(file.path);
+    if (pending().length > 0) await this.heal(partition, true);
+    // If files have changed, the next leader gives up what is still lost.
+    if (pending().length === 0) await disk.remove(file.path);
   }
 
   /** Resolves when the attempt has ended, or the partition is hung. A failure is logged, and tried again. */
   async heal(partition: Partition, acceptsLosses = false): Promise<void> {
     await partition.unlessHung(this.#healing.run(partition.folder, () => this.#attempt(partition, acceptsLosses)));
+  }
+
+  /** Lets a partition open without its last segment, if that is unreadable. @throws {DiskError} */
+  async #setUnreadableAside(partition: Partition): Promise<void> {
+    const { disk, clock, partitions } = this.options;
+    const unreadable = await unreadableLastSegment(disk, await partition.located());
+    if (unreadable === undefined) return;
+    await unreadable.setAside();
+    await until(clock, async () => {
+      const led = partitions.get(partition.topic, partition.index);
+      await led?.opened();
+      return led?.state !== "stalled";
+    }, REOPENING);
   }
 
   async #attempt(partition: Partition, acceptsLosses: boolean): Promise<void> {
@@ -80,6 +94,7 @@ export class Healer {
     suspects.delete(partition);
     const hasBackups = config.get("backup.url") !== null;
     try {
+      if (acceptsLosses && partition.openLog === null) await this.#setUnreadableAside(partition);
       const files = await partition.heal({
         acceptsLosses,
         backups: () => hasBackups ? backedUpLogs(this.options, partition.topicId, partition.index) : [],

@@ -61,8 +61,11 @@ Deno.test("kaas broker exits with 1 and the reason if it cannot use its data fol
   });
 });
 
-Deno.test("kaas broker logs an unhandled promise rejection and keeps running", async () => {
-  const script = `
+Deno.test(
+  "kaas broker logs an unhandled promise rejection and keeps running",
+  { ignore: needsLinux("SIGUSR2") },
+  async () => {
+    const script = `
     import { startProcess } from ${JSON.stringify(new URL("../../../cli/process.ts", import.meta.url).href)};
     Deno.addSignalListener("SIGUSR2", () => {
       Promise.reject(new Error("nobody waits for this"));
@@ -70,21 +73,22 @@ Deno.test("kaas broker logs an unhandled promise rejection and keeps running", a
     });
     await startProcess();
   `;
-  await withFolder(async (folder) => {
-    await Deno.writeTextFile(`${folder}/main.ts`, script);
-    const { child, ended } = await start([
-      ...[Deno.execPath(), "run", ...denoFlags, "--config", "deno.json", `${folder}/main.ts`, "broker"],
-      ...["--data", `${folder}/data`, "--listen", "127.0.0.1:0"],
-    ]);
-    child.kill("SIGUSR2");
-    await until(() => existsSync(`${folder}/survived`), "the broker to survive the failure");
-    child.kill("SIGTERM");
-    const { code, output, stderr } = await ended();
-    assert.match(output, /unexpected failure.*nobody waits for this/);
-    assert.match(output, /"message":"stopped"/);
-    assert.equal(code, 0, stderr);
-  });
-});
+    await withFolder(async (folder) => {
+      await Deno.writeTextFile(`${folder}/main.ts`, script);
+      const { child, ended } = await start([
+        ...[Deno.execPath(), "run", ...denoFlags, "--config", "deno.json", `${folder}/main.ts`, "broker"],
+        ...["--data", `${folder}/data`, "--listen", "127.0.0.1:0"],
+      ]);
+      child.kill("SIGUSR2");
+      await until(() => existsSync(`${folder}/survived`), "the broker to survive the failure");
+      child.kill("SIGTERM");
+      const { code, output, stderr } = await ended();
+      assert.match(output, /unexpected failure.*nobody waits for this/);
+      assert.match(output, /"message":"stopped"/);
+      assert.equal(code, 0, stderr);
+    });
+  },
+);
 
 Deno.test("kaas broker creates the topics of KAFKA_CREATE_TOPICS, and leaves them as they are at the next start", async () => {
   const environment = {
