@@ -2,8 +2,8 @@
  * Loads the API server's address, CA and client credentials from a kubeconfig or the pod's service account, using
  * `@kubernetes/client-node`. The library is large, so only this file imports it, and only its config loader.
  */
-import { delimiter } from "node:path";
 import type { RequestOptions } from "node:https";
+import { delimiter } from "node:path";
 import { KubeConfig } from "@kubernetes/client-node";
 import { KubeError } from "./api.ts";
 

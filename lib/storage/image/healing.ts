@@ -43,8 +43,8 @@ import {
 } from "../side_files/cleaner_checkpoint.ts";
 import { snapshotFile } from "../side_files/producer_snapshot.ts";
 import { checkpointFile, readCheckpoint } from "../side_files/recovery_checkpoint.ts";
-import { type BoundedSegment, boundedSegments, type LogImage } from "./log_image.ts";
 import { readPartitionFolder } from "../takeover/partition_folder.ts";
+import { type BoundedSegment, boundedSegments, type LogImage } from "./log_image.ts";
 
 /** A log in a backup. Methods resolve to undefined for a lost object, and throw `StoreError` for other failures. */
 export interface BackedUpLog {

@@ -7,9 +7,9 @@ import { type Job, runJob } from "../../runner/job.ts";
 import { batchesOf, LEAK_CHECKED, LONG_USE, planJobs, SECOND_ROUND, type Tier, UNBATCHED } from "../../runner/plan.ts";
 import { summaryOf } from "../../runner/report.ts";
 import { outcomeOf } from "../../runner/test_output.ts";
+import { needsLinux } from "../../support/processes/programs.ts";
 import { importsOf, readSource, sourceFiles } from "../../support/source/source_files.ts";
 import { temporaryFile, temporaryFolder } from "../../support/volumes/temporary_folder.ts";
-import { needsLinux } from "../../support/processes/programs.ts";
 
 const suite = `
   Deno.test("passes", () => {});

@@ -8,8 +8,8 @@ import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { assertRefused } from "../../support/backup/support.ts";
 import { batchOf, WireBroker } from "../../support/brokers/wire_broker.ts";
 import { LooseClient } from "../../support/clients/loose_client.ts";
-import { intercept } from "../../support/volumes/intercept.ts";
 import { needsLinux } from "../../support/processes/programs.ts";
+import { intercept } from "../../support/volumes/intercept.ts";
 
 /** Returns the path that Windows would open. */
 function asStored(path: string): string {
