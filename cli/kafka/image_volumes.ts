@@ -3,8 +3,7 @@
  * not name that folder. Records in any other folder would be lost with the container.
  */
 
-// An image is always of Linux.
-import { resolve } from "node:path/posix";
+import { posix } from "node:path";
 import { UsageError } from "../../lib/base/command_errors.ts";
 import type { Logger } from "../../lib/base/observability/logger.ts";
 import { clusterFolderOf } from "../../lib/volume/layout.ts";
@@ -83,5 +82,6 @@ async function deviceAbove(machine: Machine, path: string): Promise<number | nul
 }
 
 function parentOf(path: string): string {
-  return resolve(path, "..");
+  // An image is always of Linux.
+  return posix.resolve(path, "..");
 }

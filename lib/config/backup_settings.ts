@@ -20,11 +20,6 @@ export const storeUrl = matching(
   "s3://BUCKET[/PREFIX] or file:///FOLDER",
 );
 
-/** Returns the folder of a valid `file://` URL. On Windows, `file:///D:/backups` is `D:/backups`. */
-export function folderOfUrl(url: string): string {
-  return url.replace(Deno.build.os === "windows" ? /^file:\/\/(\/(?=[a-z]:))?/i : /^file:\/\//, "");
-}
-
 const dynamic = { update: "cluster-wide" } as const;
 const internal = { isInternal: true };
 

@@ -1,11 +1,11 @@
 /** An object store in a folder, for `file://` URLs. Only the owner may read the files: backups hold password hashes. */
 
-import { folderOfUrl } from "../../config/backup_settings.ts";
 import { folderOf, replaceFiles } from "../../volume/disk/atomic_replace.ts";
 import { readAt } from "../../volume/disk/copy_file.ts";
 import { type Disk, DiskError, ignoreNotFound } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { exists } from "../../volume/disk/exists.ts";
+import { folderOfUrl } from "../../volume/disk/file_url.ts";
 import { type ByteRange, type Deadline, type ObjectStore, StoreError, withDeadline } from "./object_store.ts";
 
 /** The folder is created with the first object, but never its parent: a missing parent means an unmounted volume. */
