@@ -11,7 +11,7 @@ import { CommandFailure } from "../base/command_errors.ts";
 import { type Disk, DiskError, type Entry, ignoreGone, type ReadOnlyDisk } from "./disk/disk.ts";
 import { JsonFile } from "./disk/json_file.ts";
 import { listIfExists } from "./disk/list_if_exists.ts";
-import { clusterPath, DELETED_FOLDER, HOME_NAMES, isReservedName, TOPIC_ID_NAME } from "./layout.ts";
+import { clusterPath, DELETED_FOLDER, FOLDER_IDENTITY, HOME_NAMES, isReservedName, TOPIC_ID_NAME } from "./layout.ts";
 
 const READ_AT_ONCE = 16;
 const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
@@ -25,18 +25,32 @@ export async function ownEntries(disk: ReadOnlyDisk, dataFolder: string, listed?
   const entries = listed ?? await listIfExists(disk, dataFolder);
   // An additional data folder names its topics by their ids.
   const isHome = entries.some(({ name }) => HOME_NAMES.includes(name));
-  let assigned: Promise<ReadonlySet<string> | null> | undefined;
+  const isAdditional = !isHome && entries.some(({ name }) => name === FOLDER_IDENTITY);
+  let assigned: Promise<ReadonlyMap<string, string> | null> | undefined;
+  const assignedIds = () => assigned ??= assignedTopics(disk, dataFolder);
   const areOwn = await mapLimited(entries, READ_AT_ONCE, async ({ name, isFolder }) => {
     if (isReservedName(name)) return true;
     if (!isFolder) return false;
-    if (!isHome && UUID.test(name)) return true;
     const inside = await disk.list(`${dataFolder}/${name}`).catch((error) =>
       isDenied(error) ? null : ignoreGone(error)
     );
-    if (inside?.some((entry) => entry.name.startsWith(TOPIC_ID_NAME))) return true;
-    return (await (assigned ??= assignedNames(disk, dataFolder)))?.has(name) ?? inside === null;
+    if (isAdditional && UUID.test(name) && inside) return inside.every((entry) => /^\d+$/.test(entry.name));
+    const topicIds = await assignedIds();
+    if (topicIds?.has(name)) return true;
+    if (!inside?.some((entry) => entry.name.startsWith(TOPIC_ID_NAME))) return topicIds === null && inside === null;
+    // A copy of a topic's folder, or a link to it, belongs to whoever has made it.
+    const idOf = ({ topicId }: Record<string, unknown>) => String(topicId);
+    const { value: topicId } = await new JsonFile(disk, `${dataFolder}/${name}/${TOPIC_ID_NAME}`, idOf).read();
+    const hasOriginal = entries.some((entry) => topicIds?.get(entry.name) === topicId);
+    return topicId === undefined ||
+      !(hasOriginal || hasDeletedFolder(await listIfExists(disk, `${dataFolder}/${DELETED_FOLDER}`), topicId));
   });
   return entries.filter((_, at) => areOwn[at]);
+}
+
+/** Returns whether the entries of `.deleted` include the topic with this id. */
+export function hasDeletedFolder(deleted: readonly Entry[], topicId: string): boolean {
+  return deleted.some(({ name }) => name.endsWith(`-${topicId}`) && name !== `.new-${topicId}`);
 }
 
 /** Returns the names of {@link ownEntries}. @throws {DiskError} */
@@ -56,7 +70,7 @@ export async function showsForeign(
   name: string,
   error: unknown,
 ): Promise<boolean> {
-  return isDenied(error) && (await assignedNames(disk, dataFolder))?.has(name) === false;
+  return isDenied(error) && (await assignedTopics(disk, dataFolder))?.has(name) === false;
 }
 
 /** Checks that nothing has the names of topics that are about to be written. @throws {CommandFailure} @throws {DiskError} */
@@ -86,11 +100,12 @@ export async function removeOwnEntries(disk: Disk, dataFolder: string, names: re
   await disk.syncFolder(dataFolder);
 }
 
-/** Returns the topics in the assignment; null if that is damaged, so that any folder may be a topic. */
-async function assignedNames(disk: ReadOnlyDisk, dataFolder: string): Promise<ReadonlySet<string> | null> {
-  const namesIn = ({ topics }: Record<string, unknown>) => (topics as { name: string }[]).map(({ name }) => name);
-  const { kind, value } = await new JsonFile(disk, clusterPath(dataFolder, "assignment.json"), namesIn).read();
-  return kind === "damaged" ? null : new Set(value);
+/** Returns the assigned topics' ids by name; null if the assignment is damaged, so that any folder may be a topic. */
+async function assignedTopics(disk: ReadOnlyDisk, dataFolder: string): Promise<ReadonlyMap<string, string> | null> {
+  const idsIn = ({ topics }: Record<string, unknown>) =>
+    new Map((topics as { name: string; topicId: string }[]).map(({ name, topicId }) => [name, topicId]));
+  const { kind, value } = await new JsonFile(disk, clusterPath(dataFolder, "assignment.json"), idsIn).read();
+  return kind === "damaged" ? null : value ?? new Map();
 }
 
 function isDenied(error: unknown): boolean {

@@ -43,7 +43,7 @@ import {
   importedTopicsFolder,
   TOPIC_ID_NAME,
 } from "../../volume/layout.ts";
-import { showsForeign } from "../../volume/own_entries.ts";
+import { hasDeletedFolder, showsForeign } from "../../volume/own_entries.ts";
 import type { ChangeFence } from "../../volume/state/change_lock.ts";
 import { restoreCopies } from "../../volume/state/state_file.ts";
 import { Witness } from "../../volume/state/witness.ts";
@@ -168,7 +168,8 @@ export class FolderTopicStore {
       return topic === "no id" ? await this.locked(name, (fence) => this.readTopic(fence, name)) : topic;
     });
     const topics = found.filter((topic) => topic !== null);
-    const copies = new Set<StoredTopic>();
+    const deleted = await this.#listDeleted();
+    const copies = new Set(topics.filter((topic) => this.#isCopyOfDeleted(topic, deleted)));
     for (const alike of Map.groupBy(topics, ({ topicId }) => topicId).values()) {
       if (alike.length === 1) continue;
       const assigned = (await readAssigned(disk, dataFolder))?.topics ?? [];
@@ -179,10 +180,23 @@ export class FolderTopicStore {
   }
 
   /** Returns whether a folder is a copy of, or a link to, the folder of `original`, which has the same topic id. */
-  async isCopy({ name }: TopicIdentity, original: TopicIdentity | undefined): Promise<boolean> {
-    if (original === undefined || original.name === name || !await this.isPresent(original)) return false;
+  async isCopy(topic: TopicIdentity, original: TopicIdentity | undefined): Promise<boolean> {
+    if (original === undefined) return this.#isCopyOfDeleted(topic, await this.#listDeleted());
+    const { name } = topic;
+    if (original.name === name || !await this.isPresent(original)) return false;
     this.#ignore(name, `it has the id of topic ${original.name}`);
     return true;
+  }
+
+  /** A deleted topic keeps its id until its files are gone, because other data folders name its partitions by that id. */
+  #isCopyOfDeleted({ name, topicId }: TopicIdentity, deleted: readonly Entry[]): boolean {
+    if (!hasDeletedFolder(deleted, topicId)) return false;
+    this.#ignore(name, "it has the id of a deleted topic");
+    return true;
+  }
+
+  async #listDeleted(): Promise<readonly Entry[]> {
+    return await this.#listings.run(`${this.#options.dataFolder}/${DELETED_FOLDER}`).catch(ignoreDiskError) ?? [];
   }
 
   /** Returns null, for no topic, if the error shows that the folder is another user's. @throws `error` otherwise */

@@ -1,7 +1,7 @@
 /** Other programs' entries in a data folder. `tests/slow/volume/foreign_files_test.ts` has them with real permissions. */
 
 import assert from "node:assert/strict";
-import { cpSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, readdirSync, renameSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { findAllStubs } from "../../../lib/backup/volume_stubs.ts";
 import { silentLogger } from "../../../lib/base/observability/logger.ts";
@@ -72,4 +72,26 @@ Deno.test("A copy of a topic's folder is not served, and does not take the topic
     for (const { topics } of [broker, await restart()]) {
       assert.deepEqual([topics.size, topics.getById(topicId)?.name], [1, "t"]);
     }
+  }));
+
+Deno.test("A copy of a topic's folder is not kaas's, also while that topic is deleted and kept", () =>
+  withFolder(async (dataFolder) => {
+    const id = JSON.stringify({ topicId });
+    const assignment = JSON.stringify({ topics: [{ name: "t", topicId }] });
+    write(dataFolder, { "t/.topic-id.json": id, "t.bak/.topic-id.json": id, "__cluster/assignment.json": assignment });
+    assert.deepEqual(await topicFolders(realDisk, dataFolder), ["t"]);
+    mkdirSync(`${dataFolder}/.deleted`);
+    renameSync(`${dataFolder}/t`, `${dataFolder}/.deleted/t-${topicId}`);
+    const random = { next: () => 0.5, uuid: () => topicId };
+    const store = new LockingTopicStore({ disk: realDisk, dataFolder, clock: new ManualClock(), random });
+    assert.deepEqual([await topicFolders(realDisk, dataFolder), await store.scan()], [[], []]);
+  }));
+
+Deno.test("In an additional data folder, a folder that is named like a topic id is kaas's only if it has partitions", () =>
+  withFolder(async (folder) => {
+    const photos = topicId.replace("1", "2");
+    write(folder, { [`${topicId}/0/a`]: "", [`${photos}/photo.jpg`]: "" });
+    assert.deepEqual(await topicFolders(realDisk, folder), []);
+    write(folder, { ".kaas-folder.json": "" });
+    assert.deepEqual(await topicFolders(realDisk, folder), [topicId]);
   }));

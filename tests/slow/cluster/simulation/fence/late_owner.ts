@@ -31,6 +31,8 @@ export interface Race {
   check?(): Promise<unknown>;
   /** Paths that the owner may still change, because nobody reads them. */
   readonly ignored?: RegExp;
+  /** The bytes after the end of a log, which the owner may still truncate. */
+  readonly tornTail?: string;
 }
 
 /** Runs the race that `prepare` sets up, once for each step of the owner. */
@@ -78,8 +80,9 @@ export async function assertFenced(prepare: (machines: Machines) => Promise<Race
       for (const path of new Set([...before.keys(), ...after.keys()])) {
         const was = before.get(path);
         const is = after.get(path);
-        // Appends are not fenced: the successor's segment hides them.
-        assert.ok(was === is || (was && path.endsWith(".log") && is?.startsWith(was)), `late change of ${path}`);
+        // Appends and the truncation of a torn tail are not fenced: the successor's segment hides those bytes.
+        const isPastEnd = was && path.endsWith(".log") && (is?.startsWith(was) || was === `${is}${race.tornTail}`);
+        assert.ok(was === is || isPastEnd, `late change of ${path}`);
       }
       if (race.check) await finish(race.check());
     } catch (cause) {

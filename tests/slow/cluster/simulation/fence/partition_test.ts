@@ -15,6 +15,7 @@ import { SeededRandom } from "../../../../support/simulation/seeded_random.ts";
 import { assertFenced } from "./late_owner.ts";
 
 const HOME = "/data/t/0";
+const TORN_TAIL = "\t".repeat(70);
 const PATHS = ["/data", "/other"];
 const [OLD, NEW] = [1, 2].map((n) => ({
   name: "t",
@@ -82,7 +83,7 @@ const operations: Record<string, Step[]> = {
   "first takeover": [(owner) => owner.lead(1)],
   "takeover of a torn log": [(owner) => fill(owner), async (_, disk) => {
     const file = await disk.open(`${HOME}/${segmentStem(1, 2)}.log`, "write");
-    await file.write(await file.size(), new Uint8Array(70).fill(9));
+    await file.write(await file.size(), new TextEncoder().encode(TORN_TAIL));
   }, (owner) => owner.lead(2)],
   "takeover of an idle log": [(owner) => owner.lead(1), (owner) => owner.lead(2)],
   "roll": [(owner) => fill(owner), ({ log }) => log.roll()],
@@ -133,6 +134,7 @@ for (const [operation, steps] of Object.entries(operations)) {
         let ignored = /^\/data\/\.deleted/;
         return {
           act: () => steps.at(-1)!(owner, ownerDisk),
+          tornTail: TORN_TAIL,
           async rival() {
             await depose(rival, owner);
             // Nobody reads the unused copy of a folder move.
