@@ -31,7 +31,7 @@ const serviceLink = /_SERVICE_(HOST|PORT)|_PORT_\d+_(TCP|UDP|SCTP)|_PORT=(tcp|ud
  * unit sets KAFKA_CLUSTER_CREATE_ENABLE.
  */
 const ofBroker =
-  /^KAFKA_((ADVERTISED_)?LISTENERS|LOG_DIRS|PROCESS_ROLES|CREATE_TOPICS|CLUSTER_CREATE_ENABLE|LOG_CLEANUP_POLICY|(CFG|LOG_RETENTION|AUTHORIZER)_.+)$/;
+  /^KAFKA_((ADVERTISED_)?LISTENERS|LOG_DIRS|PROCESS_ROLES|CLUSTER_CREATE_ENABLE|LOG_CLEANUP_POLICY|(CFG|LOG_RETENTION|AUTHORIZER)_.+)$/;
 
 /**
  * Outside a container, applications name their clients' settings `KAFKA_*` too. Returns the environment without those

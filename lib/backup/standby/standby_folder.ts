@@ -90,6 +90,7 @@ async function firstState(options: StandbyFolderOptions): Promise<StandbyState> 
   const { disk, dataFolder } = options;
   const names = (await ownNames(disk, dataFolder)).filter((name) => name !== STANDBY_FOLDER);
   if (names.includes(CLUSTER_FOLDER)) {
+    await refuseCopies(options, names);
     const site = await OldSite.open(options, options.url);
     await options.requireStopped();
     if (!options.acceptsLosses) await refuseLosses(options, site);
@@ -103,6 +104,15 @@ async function firstState(options: StandbyFolderOptions): Promise<StandbyState> 
   throw new CommandFailure(
     `${url} has been renamed, so no cluster could take it over; give that folder its former name`,
   );
+}
+
+/** Without its original, a copy of a topic's folder would count as a topic, and a promotion would remove it. */
+async function refuseCopies({ disk, dataFolder }: StandbyVolume, own: readonly string[]): Promise<void> {
+  for (const { name } of await disk.list(dataFolder)) {
+    const folder = `${dataFolder}/${name}`;
+    if (own.includes(name) || !(await idFile(disk, folder).read().catch(ignoreDiskError))?.value) continue;
+    throw new CommandFailure(`${folder} is a copy of a topic's folder; move it out of the data folder`);
+  }
 }
 
 async function refuseLosses({ dataFolder }: StandbyFolderOptions, site: OldSite): Promise<void> {

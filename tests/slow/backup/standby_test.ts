@@ -253,6 +253,16 @@ Deno.test("standby refuses to overwrite an old site's records that the object st
   await assertRefused(/has 5 records.*--accept-data-loss/, `standby ${sites.store.url} --data ${old.data} --once`);
 });
 
+Deno.test("standby removes nothing of an old site that has a copy of a topic's folder", async () => {
+  await using sites = new Sites();
+  const old = await sites.serve();
+  await old.createTopic("kept");
+  await old.stop();
+  cpSync(`${old.data}/kept`, `${old.data}/kept.bak`, { recursive: true });
+  await assertRefused(/kept\.bak is a copy .* move it/, `standby ${sites.store.url} --data ${old.data} --once`);
+  for (const name of ["kept", "kept.bak"]) Deno.statSync(`${old.data}/${name}/0`);
+});
+
 for (const cluster of ["its cluster", "a promoted cluster"]) {
   Deno.test(`standby and promote fail if ${cluster} has moved its backups to another repository`, async () => {
     await using sites = new Sites();
