@@ -6,7 +6,7 @@
 import type { CommandUnknownOpts } from "@commander-js/extra-typings";
 import { describeConfigs, ResourceType } from "../../lib/admin/operations/configs.ts";
 import { listGroups } from "../../lib/admin/operations/groups.ts";
-import { publicSettingNames } from "../../lib/config/settings.ts";
+import { brokerSettings, publicNames } from "../../lib/config/settings.ts";
 import { topicSettings } from "../../lib/config/topic_settings.ts";
 import type { ClusterClient } from "../../lib/network/client/cluster_client.ts";
 import { type ConnectedOptions, withCluster } from "../admin/cluster_options.ts";
@@ -68,8 +68,8 @@ async function wordsAfter(
     if (slot === "--delete <NAME>") return await ask((client) => alterable(client, typed));
     if (slot === "--set <NAME=VALUE>") return assignable(await ask((client) => alterable(client, typed)));
   }
-  if (slot === "--set <NAME=VALUE>") return assignable(publicSettingNames);
-  return slot === "--config <NAME=VALUE>" ? assignable(Object.keys(topicSettings)) : [];
+  if (slot === "--set <NAME=VALUE>") return assignable(publicNames(brokerSettings));
+  return slot === "--config <NAME=VALUE>" ? assignable(publicNames(topicSettings)) : [];
 }
 
 /** Returns the settings that can be changed on the topic or broker that the line names, or else on any broker. */

@@ -38,7 +38,7 @@ const mechanisms: Check = {
 const listenerSettings = named({
   "connections.max.reauth.ms": long(
     0,
-    atLeast(0),
+    null,
     "Time after which a SASL client must authenticate again (KIP-368); with 0, only the expiry of a token ends a " +
       "session.",
   ),
@@ -75,7 +75,7 @@ const listenerSettings = named({
   ),
   "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms": long(
     10000,
-    atLeast(1),
+    null,
     "Minimum interval between reads of the issuer's keys after a failure, or for tokens with an unknown key.",
   ),
   "sasl.oauthbearer.jwks.endpoint.url": optionalString(

@@ -21,7 +21,7 @@ export const storeUrl = matching(
 );
 
 const dynamic = { update: "cluster-wide" } as const;
-const internal = { isInternal: true };
+const internal = { visibility: "internal" } as const;
 
 export const backupSettings = named({
   "backup.url": optionalString(

@@ -14,6 +14,8 @@ import {
   string,
 } from "./setting.ts";
 
+const unlisted = { visibility: "unlisted" } as const;
+
 /** Declares a setting with the two settings that bound it. */
 function withBounds<Type extends string, Name extends string>(
   type: Type,
@@ -68,19 +70,19 @@ export const groupBrokerSettings = named({
   ),
   "group.initial.rebalance.delay.ms": int(
     3000,
-    atLeast(0),
+    null,
     "How long the first member of an empty classic group waits for others before the group's first assignment. " +
       "If unset, a lone member waits 100 ms, and members that start together are gathered until none arrives for a second.",
   ),
   "group.max.session.timeout.ms": int(
     1800000,
-    atLeast(1),
+    null,
     "Largest session timeout a member of a classic group may request.",
   ),
   "group.max.size": int(NO_LIMIT_INT, atLeast(1), "Maximum number of members in a classic group."),
   "group.min.session.timeout.ms": int(
     6000,
-    atLeast(1),
+    null,
     "Smallest session timeout a member of a classic group may request.",
   ),
   "errors.deadletterqueue.auto.create.topics.enable": boolean(
@@ -113,16 +115,19 @@ export const groupBrokerSettings = named({
     10000,
     atLeast(0),
     "Given to members: the lag up to which a task's state counts as caught up.",
+    unlisted,
   ),
   "group.streams.task.offset.interval.ms": int(
     60000,
     atLeast(1),
     "Given to members: how often they report their changelog offsets.",
+    unlisted,
   ),
   "group.streams.min.task.offset.interval.ms": int(
     15000,
     atLeast(1),
     "Lower bound of group.streams.task.offset.interval.ms and of a group's own value.",
+    unlisted,
   ),
   "group.streams.num.standby.replicas": int(0, atLeast(0), "Number of standby tasks for each task that has state."),
   "group.streams.rack.aware.assignment.tags": list(

@@ -6,8 +6,11 @@ import type { Job } from "./job.ts";
 
 export type Tier = "quick" | "ci" | "full" | "release" | "soak";
 
-/** The one lab that is part of `full`. */
-const ESSENTIAL_NFS = "tests/labs/nfs/essentials_test.ts";
+/** The labs that are part of `full`. */
+const ESSENTIAL_LABS = ["tests/labs/nfs/essentials_test.ts", "tests/labs/suites/apache_kafka/essentials_test.ts"];
+
+/** Takes hours, so it runs only if it is named. */
+export const ALL_OF_APACHE_KAFKA = "tests/labs/suites/apache_kafka/all_test.ts";
 
 /** Quick files that are long, use hooks such as `beforeAll`, or measure or change their whole process. */
 export const UNBATCHED = [
@@ -51,7 +54,10 @@ export function planJobs(tier: Tier, paths: readonly string[] = []): Job[] {
   const files = sourceFiles("tests").filter((file) => file.endsWith("_test.ts"));
   const unknown = paths.find((path) => !files.some((file) => isUnder(file, path)));
   if (unknown !== undefined) throw new Error(`${unknown} has no tests`);
-  const isChosen = (file: string) => paths.length > 0 ? paths.some((path) => isUnder(file, path)) : isIn(tier, file);
+  const isChosen = (file: string) => {
+    if (file === ALL_OF_APACHE_KAFKA) return paths.includes(file);
+    return paths.length > 0 ? paths.some((path) => isUnder(file, path)) : isIn(tier, file);
+  };
   // The longest start first, so that no long file runs alone at the end.
   return files.filter(isChosen).sort((a, b) => secondsOf(b) - secondsOf(a)).flatMap((file) => jobsOf(tier, file));
 }
@@ -85,7 +91,7 @@ function isIn(tier: Tier, file: string): boolean {
     case "ci":
       return file in CI_FILES;
     case "full":
-      return suiteOf(file) !== "labs" || file === ESSENTIAL_NFS;
+      return suiteOf(file) !== "labs" || ESSENTIAL_LABS.includes(file);
     case "release":
       return !isIn("full", file) || (hasSizes(file) && file !== LONG_USE);
     case "soak":
@@ -103,6 +109,7 @@ function jobsOf(tier: Tier, file: string): Job[] {
     checksLeaks: LEAK_CHECKED.some((path) => isUnder(file, path)),
     limitMinutes: isLong ? LONG_LIMIT_MINUTES : LIMIT_MINUTES,
   });
+  if (file === ALL_OF_APACHE_KAFKA) return [{ ...job({ KAAS_TEST_CLIENTS: "required" }), limitMinutes: 12 * 60 }];
   switch (tier) {
     case "quick":
     case "ci":

@@ -39,6 +39,7 @@ export function apiVersionsHandler(
     response: apiVersionsResponse,
     handle({ clientSoftwareName, clientSoftwareVersion, clusterId, nodeId }, context) {
       const { apiVersion, connectionState } = context;
+      if (connectionState.login?.isInExchange) return { ...refusal, errorCode: ErrorCode.ILLEGAL_SASL_STATE };
       const apiKeys = apiKeysFor(context);
       if (apiVersion < 3) return { ...answer, apiKeys };
       if (!SOFTWARE.test(clientSoftwareName) || !SOFTWARE.test(clientSoftwareVersion)) return refusal;

@@ -14,6 +14,9 @@ export const MAX_TOPIC_NAME_LENGTH = 249;
 /** The read-only topic that shows the group shards. */
 export const OFFSETS_TOPIC = "__consumer_offsets";
 
+/** The name of KRaft's metadata log. kaas has none, but DescribeQuorum and the import use the name. */
+export const METADATA_TOPIC = "__cluster_metadata";
+
 /** Folders for cluster state, deleted topics and topics being created. */
 const RESERVED = new RegExp(`^(${CLUSTER_FOLDER}|${RegExp.escape(DELETED_FOLDER)}|\\.new-.*)$`);
 const INTERNAL: ReadonlySet<string> = new Set([OFFSETS_TOPIC, "__transaction_state", "__share_group_state"]);

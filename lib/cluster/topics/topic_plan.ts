@@ -11,7 +11,7 @@ import { ErrorCode, isRefusal, type Refusal, refuse } from "../../base/errors.ts
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { dataFoldersOf, isCordoned } from "../../config/data_folder_settings.ts";
 import { overridesConflict, parseOverrides, type TopicOverrides } from "../../config/topic_config.ts";
-import { collisionKey, internalTopicRefusal, topicNameProblem } from "./topic_name.ts";
+import { collisionKey, internalTopicRefusal, METADATA_TOPIC, topicNameProblem } from "./topic_name.ts";
 import type { TopicContent } from "./topic_store.ts";
 
 /** Most partitions that one request may create, as in Kafka. */
@@ -66,6 +66,8 @@ export function planTopic(spec: TopicSpec, cluster: PlanContext): TopicPlan | Re
   if (nameProblem !== null) return refuse(ErrorCode.INVALID_TOPIC_EXCEPTION, nameProblem);
   const internal = internalTopicRefusal(spec.name, ErrorCode.TOPIC_ALREADY_EXISTS);
   if (internal !== null) return internal;
+  // A topic of this name that an earlier version has created stays usable.
+  if (spec.name === METADATA_TOPIC) return refuse(ErrorCode.INVALID_REQUEST, `the name ${spec.name} is reserved`);
   const taken = nameTaken(spec.name, cluster.namesLike(collisionKey(spec.name)));
   if (taken !== null) return taken;
   const overrides = planOverrides(spec, cluster.config);

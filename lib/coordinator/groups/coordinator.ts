@@ -25,7 +25,14 @@ import {
   describeConsumer,
   type GroupDescription,
 } from "./group_descriptions.ts";
-import { downgradeGroup, mayDowngrade, mayUpgrade, type MigrationPolicy, upgradeGroup } from "./group_migration.ts";
+import {
+  downgradeGroup,
+  mayDowngrade,
+  mayUpgrade,
+  type MigrationPolicy,
+  upgradeGroup,
+  upgradeRefusal,
+} from "./group_migration.ts";
 import { GroupOffsets, type OffsetCommit, type OffsetSettings } from "./group_offsets.ts";
 import { type GroupEntry, type GroupListing, GroupRegistry } from "./group_registry.ts";
 import { groupRemoval } from "./group_store.ts";
@@ -513,13 +520,15 @@ export class GroupCoordinator {
       entry.group = fresh;
       return null;
     }
-    if (!mayUpgrade(migrationPolicy)) return wrongGroupType(groupId, "consumer");
+    if (!mayUpgrade(migrationPolicy)) {
+      return upgradeRefusal(groupId, `group.consumer.migration.policy is ${migrationPolicy}`);
+    }
     const rejoins = instanceId !== null &&
       [...classic.members.values()].some(({ metadata }) => metadata.instanceId === instanceId);
     if (classic.members.size + (rejoins ? 0 : 1) > maxSize) return groupIsFull("consumer", maxSize);
-    const group = upgradeGroup(classic, fresh, nowMs);
-    if (group === null) return wrongGroupType(groupId, "consumer");
-    entry.group = group;
+    const refused = upgradeGroup(classic, fresh, nowMs);
+    if (refused !== null) return refused;
+    entry.group = fresh;
     this.#registry.saveChanges(entry);
     this.#registry.save(entry, [groupRemoval(groupId)]);
     return null;

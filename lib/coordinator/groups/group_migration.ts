@@ -20,6 +20,7 @@ import { partitionsOf, toNamedPartitions } from "./consumer/classic_protocol_ada
 import type { ConsumerGroup } from "./consumer/consumer_group.ts";
 import type { ConsumerMember, ConsumerMetadata } from "./consumer/consumer_member.ts";
 import { Member } from "./membership/member.ts";
+import { type GroupRefusal, refusal } from "./membership/replies.ts";
 import {
   PartitionsBuilder,
   samePartitions,
@@ -40,12 +41,22 @@ export function mayDowngrade(policy: MigrationPolicy): boolean {
   return policy === "downgrade" || policy === "bidirectional";
 }
 
+/** As in Kafka, the error code is that for a group of another type. */
+export function upgradeRefusal(groupId: string, reason: string): GroupRefusal {
+  const message =
+    `The classic group ${groupId} cannot change to the consumer protocol while it has members: ${reason}.`;
+  return refusal(ErrorCode.GROUP_ID_NOT_FOUND, message);
+}
+
 /**
- * Fills the new `group` from `classic`. Returns null if the members are not consumers, their metadata cannot be parsed,
- * or their assignor needs user data. On success, `classic` fails its pending requests and must no longer be used.
+ * Fills the new `group` from `classic`, which then fails its pending requests and must no longer be used. Returns a
+ * refusal instead if the members are not consumers, their metadata cannot be parsed, or their assignor needs user data.
  */
-export function upgradeGroup(classic: ClassicGroup, group: ConsumerGroup, nowMs: number): ConsumerGroup | null {
-  if (classic.protocolType !== CONSUMER_PROTOCOL_TYPE) return null;
+export function upgradeGroup(classic: ClassicGroup, group: ConsumerGroup, nowMs: number): GroupRefusal | null {
+  const { groupId } = group;
+  if (classic.protocolType !== CONSUMER_PROTOCOL_TYPE) {
+    return upgradeRefusal(groupId, `its protocol type is ${classic.protocolType}, not ${CONSUMER_PROTOCOL_TYPE}`);
+  }
   const { topics } = group;
   group.epoch = group.targetEpoch = Math.max(classic.generationId, 1);
   const converted: {
@@ -55,7 +66,15 @@ export function upgradeGroup(classic: ClassicGroup, group: ConsumerGroup, nowMs:
   }[] = [];
   for (const one of classic.members.values()) {
     const conversion = asConsumer(one, classic.protocolName, topics);
-    if (conversion === null) return null;
+    if (conversion === null) {
+      return upgradeRefusal(groupId, `the subscription or assignment of ${one.memberId} is malformed`);
+    }
+    if (hasUserData(one.assignment)) {
+      return upgradeRefusal(
+        groupId,
+        `its assignor ${classic.protocolName} puts user data into assignments; use a built-in assignor first`,
+      );
+    }
     converted.push({ ...conversion, timeoutMs: one.metadata.sessionTimeoutMs });
   }
   const assigned = new PartitionsBuilder();
@@ -80,7 +99,7 @@ export function upgradeGroup(classic: ClassicGroup, group: ConsumerGroup, nowMs:
   }
   group.inherit(isFinal);
   classic.dissolve(ErrorCode.REBALANCE_IN_PROGRESS);
-  return group;
+  return null;
 }
 
 /**
@@ -95,7 +114,7 @@ function asConsumer(member: GroupMember, protocolName: string | null, topics: To
     elected?.length ? elected : metadata.protocols[0]?.metadata ?? new Uint8Array(0),
   );
   const assigned = readAssignment(member.assignment);
-  if (subscription === null || assigned === null || hasUserData(member.assignment)) return null;
+  if (subscription === null || assigned === null) return null;
   const converted = new Member<ConsumerMetadata>(member.memberId, {
     instanceId: metadata.instanceId,
     rackId: subscription.rackId,

@@ -29,6 +29,8 @@ export interface SaslReply {
 export interface Login {
   /** Whether the next frame is a SASL token without a request header, as after SaslHandshake v0. */
   readonly expectsBareToken: boolean;
+  /** Whether a SaslHandshake has begun an exchange that has not ended yet. */
+  readonly isInExchange: boolean;
   /** Whether the client has proved who it is, by SASL or with a certificate. */
   readonly isAuthenticated: boolean;
   /** Whether the client has yet to authenticate before it is served. */

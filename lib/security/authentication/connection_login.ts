@@ -95,6 +95,10 @@ export class ConnectionLogin implements Login {
     return this.#attempt !== null && this.#attempt.isBare;
   }
 
+  get isInExchange(): boolean {
+    return this.#attempt !== null;
+  }
+
   get principal(): Principal | undefined {
     return this.#session?.proof.principal;
   }
@@ -279,7 +283,7 @@ export class ConnectionLogin implements Login {
     const limitMs = proof.principal.isBroker ? 0 : security.get("connections.max.reauth.ms", mechanism);
     const lifetimeMs = Math.max(
       1,
-      Math.floor(Math.min(limitMs || Infinity, (proof.expiresMs ?? Infinity) - clock.wallMs())),
+      Math.floor(Math.min(limitMs > 0 ? limitMs : Infinity, (proof.expiresMs ?? Infinity) - clock.wallMs())),
     );
     this.#attempt = null;
     this.#begin({ proof, mechanism, endsMs: clock.monotonicMs() + lifetimeMs });

@@ -17,6 +17,8 @@ import type { LoginProof } from "./accounts.ts";
 const FETCH_TIMEOUT_MS = 10_000;
 /** How long keys stay in use after their renewal was due. */
 const GRACE_MS = 24 * 3_600_000;
+/** Tokens with unknown key IDs must not make the broker flood the issuer. */
+const MIN_BACKOFF_MS = 100;
 const MECHANISM = "OAUTHBEARER";
 
 export class OAuthValidator {
@@ -32,7 +34,8 @@ export class OAuthValidator {
   constructor(private readonly security: ListenerSecurity, private readonly environment: TlsEnvironment) {
     this.#url = new URL(security.get("sasl.oauthbearer.jwks.endpoint.url", MECHANISM)!);
     this.#refreshMs = security.get("sasl.oauthbearer.jwks.endpoint.refresh.ms", MECHANISM);
-    this.#backoffMs = security.get("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms", MECHANISM);
+    const backoffMs = security.get("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms", MECHANISM);
+    this.#backoffMs = Math.max(backoffMs, MIN_BACKOFF_MS);
   }
 
   /** Starts to read the keys. An issuer that is down does not keep the broker from starting. */

@@ -1,5 +1,9 @@
 import assert from "node:assert/strict";
+import { checkSettings } from "../../../cli/broker_settings.ts";
+import { isRefusal } from "../../../lib/base/errors.ts";
+import { BrokerConfig } from "../../../lib/config/broker_config.ts";
 import { isProviderSetting } from "../../../lib/config/config_providers.ts";
+import { alterGroup, groupSettings } from "../../../lib/config/group_config.ts";
 import {
   formatSetting,
   NO_LIMIT_LONG,
@@ -14,13 +18,9 @@ import {
   explainUnknownTopicSetting,
   nearestName,
 } from "../../../lib/config/settings.ts";
-import {
-  brokerSynonyms,
-  isKafkaTopicSetting,
-  topicSetting,
-  topicSettings,
-} from "../../../lib/config/topic_settings.ts";
-import { readSource } from "../../support/source/source_files.ts";
+import { parseOverrides } from "../../../lib/config/topic_config.ts";
+import { brokerSynonyms, topicSetting, topicSettings } from "../../../lib/config/topic_settings.ts";
+import { type SettingFact, settingFacts } from "../../support/clients/setting_facts.ts";
 
 const allSettings: readonly Setting[] = [...Object.values(brokerSettings), ...Object.values(topicSettings)];
 
@@ -155,22 +155,77 @@ const others: Readonly<Record<string, string>> = {
   "sasl.enabled.mechanisms": "GSSAPI: kaas does not have Kerberos",
 };
 
+const tables = { topic: topicSettings, broker: brokerSettings, group: groupSettings };
+
+function settingOf({ scope, name }: SettingFact): Setting | undefined {
+  return (tables[scope] as Record<string, Setting>)[name];
+}
+
 Deno.test("Every Kafka setting has Kafka's type and default, is a listed exception, or is reported as unsupported", () => {
-  const rows = readSource("tests/golden/kafka_settings.tsv").trimEnd().split("\n").map((row) => row.split("\t"));
-  const known = { topic: new Set<string>(), broker: new Set<string>() };
-  for (const [of, name, type, defaultText] of rows) {
-    assert.ok(of === "topic" || of === "broker");
-    known[of].add(name);
-    const setting = of === "topic" ? topicSetting(name) : brokerSetting(name);
+  for (const fact of settingFacts()) {
+    const { scope, name, type, defaultText, isInternal } = fact;
+    const setting = settingOf(fact);
     if (setting === undefined) {
-      assert.equal(of, "broker", `topic setting ${name} is not known`);
+      assert.equal(scope, "broker", `${scope} setting ${name} is not known`);
       // The providers are applied before the settings are parsed.
-      if (!isProviderSetting(name)) assert.match(explainUnknownBrokerSetting(name), /kaas does not have/, name);
-    } else if (!(name in others)) {
+      if (isInternal || isProviderSetting(name)) continue;
+      assert.match(explainUnknownBrokerSetting(name), /kaas does not have/, name);
+    } else if (scope !== "group" && !(name in others)) {
       const text = formatSetting(setting);
-      const isUnset = defaultText === "null" || defaultText === "<none>";
-      assert.deepEqual([setting.type, isUnset ? text || null : text], [type, isUnset ? null : defaultText], name);
+      assert.deepEqual([setting.type, defaultText === null ? text || null : text], [type, defaultText], name);
     }
   }
-  assert.deepEqual(Object.keys(topicSettings).filter(isKafkaTopicSetting).filter((name) => !known.topic.has(name)), []);
 });
+
+Deno.test("A setting that Kafka describes only while it is set is not listed, and neither is a topic setting that Kafka lacks", () => {
+  const facts = settingFacts();
+  for (const fact of facts) {
+    assert.equal(
+      settingOf(fact)?.visibility === "listed",
+      settingOf(fact) !== undefined && !fact.isInternal,
+      fact.name,
+    );
+  }
+  for (const { name, visibility } of Object.values<Setting>(topicSettings)) {
+    const isKafkas = facts.some((fact) => fact.scope === "topic" && fact.name === name);
+    assert.ok(isKafkas || (name.startsWith("confluent.") && visibility === "unlisted"), name);
+  }
+});
+
+/** The settings for which kaas refuses a number that Kafka accepts, and why. */
+const stricter: Readonly<Record<string, string>> = {
+  "broker.session.timeout.ms": "no volume renews a lease four times in less than 100 ms",
+  "log.cleaner.io.buffer.load.factor": "a table cannot be more than full, or less than empty",
+  "log.cleaner.io.max.bytes.per.second": "compaction would never advance",
+  "log.flush.interval.ms": "it is the default of flush.ms, which cannot be negative",
+  "log.flush.scheduler.interval.ms": "it is the default of flush.ms, which cannot be negative",
+  "sasl.oauthbearer.clock.skew.seconds": "a negative tolerance would refuse valid tokens",
+  "sasl.oauthbearer.jwks.endpoint.refresh.ms": "below 100 ms, a broker would flood the identity provider",
+  "sasl.server.max.receive.size": "nobody could authenticate, or anybody could take unbounded memory",
+};
+
+Deno.test("Every number that Kafka accepts for a setting is accepted, except for the settings that are listed as stricter", () => {
+  const refusing = settingFacts().filter((fact) =>
+    settingOf(fact) !== undefined && fact.accepted.some((value) => !accepts(fact, value))
+  );
+  assert.deepEqual(refusing.map(({ name }) => name), Object.keys(stricter));
+});
+
+Deno.test("Every number that Kafka's definition of a setting refuses is refused, except for small segments", () => {
+  const accepting = settingFacts().filter((fact) =>
+    settingOf(fact) !== undefined && fact.refused.some((value) => accepts(fact, value))
+  );
+  assert.deepEqual(accepting.map(({ name }) => name), ["segment.bytes", "log.segment.bytes"]);
+});
+
+/** Gives a value to a setting in the way that a user does. */
+function accepts({ scope, name }: SettingFact, value: string): boolean {
+  switch (scope) {
+    case "broker":
+      return checkSettings({ flags: {}, set: [`${name}=${value}`], environment: {} }).length === 0;
+    case "topic":
+      return !isRefusal(parseOverrides([[name, value]]));
+    case "group":
+      return !isRefusal(alterGroup(BrokerConfig.of(), new Map(), { kind: "replace", entries: [{ name, value }] }));
+  }
+}

@@ -143,7 +143,7 @@ function withoutEffectTable(): string {
 }
 
 function applied(table: Readonly<Record<string, Setting>>): Setting[] {
-  return sorted(table).filter(({ effect, isInternal }) => effect === "applied" && !isInternal);
+  return sorted(table).filter(({ effect, visibility }) => effect === "applied" && visibility !== "internal");
 }
 
 function sorted(table: Readonly<Record<string, Setting>>): Setting[] {

@@ -12,7 +12,12 @@ import { isRefusal } from "../../../base/errors.ts";
 import { silentLogger } from "../../../base/observability/logger.ts";
 import { refuseKafkaFolder } from "../../../cluster/controller/startup_checks.ts";
 import { clusterIdOf, uuidText } from "../../../cluster/membership/cluster_id.ts";
-import { isInternalTopic, OFFSETS_TOPIC, topicNameProblem } from "../../../cluster/topics/topic_name.ts";
+import {
+  isInternalTopic,
+  METADATA_TOPIC,
+  OFFSETS_TOPIC,
+  topicNameProblem,
+} from "../../../cluster/topics/topic_name.ts";
 import { writeTopicFiles } from "../../../cluster/topics/topic_store.ts";
 import { BrokerConfig } from "../../../config/broker_config.ts";
 import { brokerSetting } from "../../../config/settings.ts";
@@ -37,7 +42,7 @@ import { ImportError, type ImportReport } from "../outcome.ts";
 import { type Commit, committingProducers, readCommits } from "./coordinator_state.ts";
 import { endOf, type LogReadContext, newestReplica, type ReplicaEnd } from "./kafka_log.ts";
 import { type KafkaTopic, KraftMetadata } from "./kraft_metadata.ts";
-import { type LogFolder, METADATA_TOPIC, readLogFolder, type Replica } from "./log_folders.ts";
+import { type LogFolder, readLogFolder, type Replica } from "./log_folders.ts";
 import { copyPartition } from "./partition_copy.ts";
 
 export interface ImportOptions {

@@ -1,11 +1,10 @@
 /** Finds the partitions in the log folders of Apache Kafka. Read-only. */
 
+import { METADATA_TOPIC } from "../../../cluster/topics/topic_name.ts";
 import { parseProperties } from "../../../config/properties.ts";
 import { readIfExists } from "../../../volume/disk/atomic_replace.ts";
 import type { Disk } from "../../../volume/disk/disk.ts";
 import { ImportError } from "../outcome.ts";
-
-export const METADATA_TOPIC = "__cluster_metadata";
 
 /** One broker's copy of a partition. */
 export interface Replica {

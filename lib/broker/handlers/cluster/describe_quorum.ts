@@ -6,6 +6,7 @@
 import { until } from "../../../base/clock.ts";
 import { ErrorCode } from "../../../base/errors.ts";
 import { nodeIdOf } from "../../../cluster/membership/broker_record.ts";
+import { METADATA_TOPIC } from "../../../cluster/topics/topic_name.ts";
 import { describeQuorumRequest, describeQuorumResponse } from "../../../protocol/messages/describe_quorum.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
@@ -14,7 +15,6 @@ import { brokerAddresses } from "../shared/topic_metadata.ts";
 
 type Dependencies = Pick<Broker, "clock" | "cluster" | "heartbeats" | "nodeId">;
 
-const METADATA_TOPIC = "__cluster_metadata";
 const NO_QUORUM = { leaderId: 0, leaderEpoch: 0, highWatermark: 0, currentVoters: [], observers: [] };
 /** How long the other brokers get to report which assignment they have. */
 const REPORTS = { intervalMs: 10, timeoutMs: 500 };

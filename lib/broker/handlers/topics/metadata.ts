@@ -60,7 +60,9 @@ export function metadataHandler(broker: MetadataBroker): CheckingHandler<Metadat
       }
       // Clients of version 0 expect to find every replica among the brokers.
       for (const partition of context.apiVersion === 0 ? topics.flatMap(({ partitions }) => partitions) : []) {
-        if (partition.leaderId >= 0) partition.replicaNodes = partition.isrNodes;
+        if (partition.leaderId < 0 || partition.isrNodes.length === partition.replicaNodes.length) continue;
+        partition.replicaNodes = partition.isrNodes;
+        partition.errorCode = ErrorCode.REPLICA_NOT_AVAILABLE;
       }
       context.throttle(quota.throttleMs);
       return {

@@ -338,7 +338,7 @@ export class ClassicGroup {
   #rebalance(limits: GroupLimits, nowMs: number): void {
     if (this.state !== "Empty") return this.#startRound(nowMs, this.emptySinceMs);
     this.state = "PreparingRebalance";
-    if (limits.initialDelayMs === 0) {
+    if (limits.initialDelayMs !== null && limits.initialDelayMs <= 0) {
       this.#roundEndMs = nowMs + RESERVED_IDS_WAIT_MS;
       if (this.#pending.size > 0) this.#wakeBy(this.#roundEndMs);
       return this.#endRoundIfComplete(nowMs, this.emptySinceMs);

@@ -2,7 +2,8 @@ import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { describeConfigsHandler } from "../../../../../lib/broker/handlers/configs/describe_configs.ts";
 import type { Broker } from "../../../../../lib/broker/handlers/shared/served_broker.ts";
-import { isKafkaTopicSetting, topicSettings } from "../../../../../lib/config/topic_settings.ts";
+import type { Setting } from "../../../../../lib/config/setting.ts";
+import { topicSettings } from "../../../../../lib/config/topic_settings.ts";
 import {
   describeConfigsRequest,
   describeConfigsResponse,
@@ -34,7 +35,12 @@ Deno.test("DescribeConfigs of a topic shows all its settings in every version", 
     for (let version = describeConfigsRequest.minVersion; version <= describeConfigsRequest.maxVersion; version++) {
       const { errorCode, configs } = await describe(broker, version, { type: TOPIC, name: "t" });
       assert.equal(errorCode, ErrorCode.NONE);
-      assert.deepEqual(configs.map(({ name }) => name), Object.keys(topicSettings).filter(isKafkaTopicSetting).sort());
+      assert.deepEqual(
+        configs.map(({ name }) => name),
+        Object.values<Setting>(topicSettings).filter(({ visibility }) => visibility === "listed").map(({ name }) =>
+          name
+        ).sort(),
+      );
       const retention = configs.find(({ name }) => name === "retention.ms");
       assert.equal(retention?.value, "1000");
       assert.ok(configs.every(({ readOnly, isSensitive }) => !readOnly && !isSensitive));

@@ -1,0 +1,42 @@
+package kaas.adapter;
+
+import java.util.concurrent.atomic.AtomicReference;
+
+/** What the adapter has noticed about the running test. An exception would not do, because tests may swallow it. */
+final class RunningTest {
+    /** An outcome of results.ts, and its reason. */
+    record Outcome(String kind, String reason) { }
+
+    private static final AtomicReference<Outcome> EXCUSE = new AtomicReference<>();
+    private static final AtomicReference<String> SKIPPED_CHECK = new AtomicReference<>();
+    private static volatile boolean hadBroker;
+
+    static void begin() {
+        EXCUSE.set(null);
+        SKIPPED_CHECK.set(null);
+        hadBroker = Cluster.hasRunningBroker();
+    }
+
+    /** If the test fails from now on, that says nothing about kaas. The first excuse counts. */
+    static void excuse(String kind, String reason) {
+        EXCUSE.compareAndSet(null, new Outcome(kind, reason));
+    }
+
+    static void skipCheck(String check) {
+        SKIPPED_CHECK.compareAndSet(null, check);
+    }
+
+    static void noteBroker() {
+        hadBroker = true;
+    }
+
+    static Outcome passed() {
+        if (!hadBroker && !Replacements.WITH_KAFKA) return new Outcome("internals", "starts no broker");
+        if (SKIPPED_CHECK.get() != null) return new Outcome("passed in part", SKIPPED_CHECK.get());
+        return new Outcome("passed", "");
+    }
+
+    static Outcome failed(String reason) {
+        return EXCUSE.get() != null ? EXCUSE.get() : new Outcome("failed", reason);
+    }
+}

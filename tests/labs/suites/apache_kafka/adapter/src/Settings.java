@@ -1,0 +1,90 @@
+package kaas.adapter;
+
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.Collection;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Properties;
+import java.util.stream.Collectors;
+import kafka.server.ControllerServer;
+import kafka.server.KafkaConfig;
+import org.apache.kafka.common.config.types.Password;
+import org.apache.kafka.common.metadata.FeatureLevelRecord;
+import org.apache.kafka.server.common.Feature;
+import org.apache.kafka.server.common.MetadataVersion;
+
+/** The server.properties of a kaas process: the test's own settings, except for addresses, folders and the quorum. */
+final class Settings {
+    private static final String NOT_PASSED_ON = String.join("|",
+        "(advertised\\.)?listeners", "listener\\.security\\.protocol\\.map", "log\\.dirs?", "(node|broker)\\.id",
+        "metadata\\..*", "process\\.roles", "controller\\.(quorum|listener)\\..*", "listener\\.name\\.controller\\..*",
+        "sasl\\.mechanism\\.controller\\.protocol", "server\\.max\\.startup\\.time\\.ms", "unstable\\..*",
+        // Tests set this as low as 300 ms to speed up a failover. kaas also gives its volume only that long to respond.
+        "broker\\.session\\.timeout\\.ms");
+    private static final String NAMES_CLASSES = ".*\\.(class|class\\.name|reporters|assignors)";
+    private static final String BUILT_IN_CLASSES =
+        "StandardAuthorizer|JmxReporter|DefaultKafkaPrincipalBuilder|OAuthBearer(Validator|Login)CallbackHandler";
+
+    final Listeners listeners;
+    private final Properties values = new Properties();
+
+    Settings(Cluster cluster, KafkaConfig config) throws Exception {
+        excuseLowerFeatureLevels(cluster.controller);
+        // kaas has no separate controller, so a broker also takes the settings that only the controller has.
+        for (var source : List.of(cluster.controller.config(), config)) {
+            source.originals().forEach((name, value) -> {
+                if (value != null && !name.matches(NOT_PASSED_ON)) values.put(name, textOf(value));
+            });
+        }
+        values.put("node.id", String.valueOf(config.nodeId()));
+        values.put("cluster.id", cluster.id);
+        values.put("log.dirs", cluster.folder.toString());
+        listeners = new Listeners(config, values);
+        for (String name : values.stringPropertyNames()) {
+            if (name.matches(NAMES_CLASSES) && !isBuiltIn(values.getProperty(name))) throw plugIn(name);
+        }
+    }
+
+    void write(Path file) throws IOException {
+        try (var writer = Files.newBufferedWriter(file)) {
+            values.store(writer, null);
+        }
+    }
+
+    /** Whether a setting's value is a short name, or a class that kaas knows by its name. */
+    static boolean isBuiltIn(String value) {
+        return value.matches("[^.]*|.*\\.(" + BUILT_IN_CLASSES + ")");
+    }
+
+    static NotApplicable plugIn(String setting) {
+        return NotApplicable.missingFeature("a Java plug-in: " + setting.replaceFirst("^listener\\.name\\.\\w+\\.", ""));
+    }
+
+    /** kaas has one level of each feature. A test that asks for a lower level still runs, but may fail. */
+    private static void excuseLowerFeatureLevels(ControllerServer controller) {
+        var latest = new HashMap<String, Short>();
+        latest.put(MetadataVersion.FEATURE_NAME, MetadataVersion.LATEST_PRODUCTION.featureLevel());
+        for (var feature : Feature.PRODUCTION_FEATURES) {
+            latest.put(feature.featureName(), feature.defaultLevel(MetadataVersion.latestTesting()));
+        }
+        latest.remove("kraft.version");
+        var wanted = new HashMap<String, Short>();
+        for (var record : controller.bootstrapMetadata().records()) {
+            if (record.message() instanceof FeatureLevelRecord level) wanted.put(level.name(), level.featureLevel());
+        }
+        latest.forEach((name, level) -> {
+            if (wanted.getOrDefault(name, (short) 0) < level) RunningTest.excuse("missing feature", "a lower " + name);
+        });
+    }
+
+    private static String textOf(Object value) {
+        if (value instanceof Password password) return password.value();
+        if (value instanceof Class<?> type) return type.getName();
+        if (value instanceof Collection<?> list) {
+            return list.stream().map(Settings::textOf).collect(Collectors.joining(","));
+        }
+        return value.toString();
+    }
+}

@@ -1,0 +1,9 @@
+/** All of Apache Kafka's integration tests. They take hours, so they run only when this file is named. */
+
+import { installed, runApacheKafkaTests } from "./run.ts";
+
+Deno.test({
+  name: "Apache Kafka's integration tests pass",
+  ignore: installed === null,
+  fn: (t) => runApacheKafkaTests(t, /./),
+});
