@@ -98,10 +98,13 @@ final class Listeners {
         var entries = jaas.getAppConfigurationEntry(listener.toLowerCase() + ".KafkaServer");
         if (entries == null) entries = jaas.getAppConfigurationEntry("KafkaServer");
         if (entries == null) return;
+        boolean hasKeysForTokens = settings.stringPropertyNames().stream().anyMatch(name -> name.contains(".jwks."));
         for (var entry : entries) {
             String module = entry.getLoginModuleName();
             if (module.endsWith(".PlainLoginModule")) addUsers(listener, entry.getOptions());
-            if (module.endsWith(".OAuthBearerLoginModule")) throw NotApplicable.missingFeature("unsigned OAuth tokens");
+            if (module.endsWith(".OAuthBearerLoginModule") && !hasKeysForTokens) {
+                throw NotApplicable.missingFeature("unsigned OAuth tokens");
+            }
         }
     }
 

@@ -180,8 +180,9 @@ public final class Replacements {
         String shareTest = "org.apache.kafka.clients.consumer.ShareConsumerTest";
         replace(shareTest, "verifyShareGroupStateTopicRecordsProduced",
             call -> perform(() -> RunningTest.skipCheck("the records in __share_group_state")));
-        replace(shareTest, "verifyYammerMetricCount",
-            call -> perform(() -> RunningTest.skipCheck("the broker's JMX metrics")));
+        Replacement skipMetrics = call -> perform(() -> RunningTest.skipCheck("the broker's JMX metrics"));
+        replace(shareTest, "verifyYammerMetricCount", skipMetrics);
+        replace("kafka.api.EndToEndAuthorizationTest", "confirmReauthenticationMetrics", skipMetrics);
 
         replace("org.apache.kafka.common.protocol.Readable", "readString", call -> {
             var text = new String(((Readable) call.self()).readArray(call.arg(0)), StandardCharsets.UTF_8);
