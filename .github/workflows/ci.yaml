@@ -1,5 +1,5 @@
-# Runs .ci/run, the README's container and a first day on other systems for each change, test:full nightly, and the labs
-# and soak weekly.
+# Runs .ci/run, the README's container and a first day on other systems for each change, test:full nightly, and the labs,
+# soak and Apache Kafka's own tests weekly.
 # A tag such as v0.1.0 runs test:full and the labs, and makes a draft release.
 name: CI
 
@@ -73,6 +73,7 @@ jobs:
           - { name: clients, paths: tests/clients }
           - { name: Kubernetes, paths: tests/kubernetes }
           - { name: NFS, paths: tests/labs/nfs/essentials_test.ts }
+          - { name: Apache Kafka, paths: tests/labs/suites/apache_kafka/essentials_test.ts }
           - { name: the rest, paths: tests/quick tests/slow }
     uses: ./.github/workflows/task.yaml
     with: { task: "test:full ${{ matrix.paths }}" }
@@ -91,6 +92,18 @@ jobs:
     needs: quick
     uses: ./.github/workflows/task.yaml
     with: { task: soak --minutes=90 }
+
+  apache-kafka:
+    if: github.event.schedule == '17 3 * * 0' || github.event_name == 'workflow_dispatch'
+    needs: quick
+    strategy:
+      fail-fast: false
+      matrix:
+        suite: [clients, core, tools, streams, connect, mirrormaker]
+    uses: ./.github/workflows/task.yaml
+    with:
+      task: test tests/labs/suites/apache_kafka/all_test.ts
+      cases: ^${{ matrix.suite }}/
 
   outdated:
     if: github.event.schedule == '17 3 * * 0' || github.event_name == 'workflow_dispatch'

@@ -5,6 +5,7 @@ on:
   workflow_call:
     inputs:
       task: { description: The task and its arguments, type: string, required: true }
+      cases: { description: The value of KAAS_TEST_CASES, type: string, default: "" }
       runner: { description: The label of the machine, type: string, default: ubuntu-24.04 }
 
 jobs:
@@ -24,3 +25,5 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with: { init-shell: none }
       - run: .ci/run ${{ inputs.task }}
+        env:
+          KAAS_TEST_CASES: ${{ inputs.cases }}

@@ -85,6 +85,7 @@ export const LONG_JOBS: Readonly<Record<string, number>> = {
   "tests/kubernetes/election_test.ts": 135,
   "tests/kubernetes/lifecycle_test.ts": 124,
   "tests/kubernetes/operator_test.ts": 270,
+  "tests/labs/suites/apache_kafka/essentials_test.ts": 120,
   "tests/labs/suites/librdkafka_test.ts": 678,
   "tests/quick/broker": 98,
   "tests/quick/cli": 50,

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { exactJson, parseExactJson } from "../../../lib/base/int64.ts";
 import { BrokerConfig } from "../../../lib/config/broker_config.ts";
+import { describeTopicConfig, describeValues } from "../../../lib/config/description.ts";
 import {
   brokerDefault,
   effectiveSettings,
@@ -43,6 +44,19 @@ Deno.test("A topic's override takes precedence over the broker's setting", () =>
     { name: "message.max.bytes", layer: "static", value: 500 },
     { name: "message.max.bytes", layer: "default", value: 1048588 },
   ]);
+});
+
+Deno.test("internal.segment.bytes takes the place of segment.bytes, and is described only while it is set", () => {
+  const broker = BrokerConfig.of();
+  const configured = (own: TopicOverrides) => ({ overrides: own, settings: effectiveSettings(own, broker) });
+  const segmentSettings = (own: TopicOverrides) =>
+    describeTopicConfig(configured(own), broker, describeValues)
+      .filter(({ name }) => name.endsWith("segment.bytes"))
+      .map(({ name, value }) => `${name}=${value}`);
+  const own = overrides({ "segment.bytes": "5000000", "internal.segment.bytes": "2000" });
+  assert.equal(logConfigOf(configured(own).settings, broker).segmentBytes, 2000);
+  assert.deepEqual(segmentSettings(own), ["internal.segment.bytes=2000", "segment.bytes=5000000"]);
+  assert.deepEqual(segmentSettings(new Map()), ["segment.bytes=1073741824"]);
 });
 
 Deno.test("An unknown topic setting and a bad value are INVALID_CONFIG", () => {

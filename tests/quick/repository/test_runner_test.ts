@@ -4,7 +4,16 @@ import assert from "node:assert/strict";
 import { runBatch } from "../../runner/batch.ts";
 import { CI_FILES, LONG_JOBS } from "../../runner/durations.ts";
 import { type Job, runJob } from "../../runner/job.ts";
-import { batchesOf, LEAK_CHECKED, LONG_USE, planJobs, SECOND_ROUND, type Tier, UNBATCHED } from "../../runner/plan.ts";
+import {
+  ALL_OF_APACHE_KAFKA,
+  batchesOf,
+  LEAK_CHECKED,
+  LONG_USE,
+  planJobs,
+  SECOND_ROUND,
+  type Tier,
+  UNBATCHED,
+} from "../../runner/plan.ts";
 import { summaryOf } from "../../runner/report.ts";
 import { outcomeOf } from "../../runner/test_output.ts";
 import { needsLinux } from "../../support/processes/programs.ts";
@@ -133,7 +142,7 @@ const testFiles = sourceFiles("tests").filter((file) => file.endsWith("_test.ts"
 const filesOf = (...tiers: Tier[]) => new Set(tiers.flatMap((tier) => planJobs(tier)).map(({ file }) => file));
 
 Deno.test("Each test is run by test:full or test:release, and soak only repeats tests of test:full", () => {
-  assert.deepEqual(filesOf("full", "release"), new Set(testFiles));
+  assert.deepEqual(filesOf("full", "release").add(ALL_OF_APACHE_KAFKA), new Set(testFiles));
   assert.deepEqual(filesOf("soak").difference(filesOf("full")), new Set());
   assert.ok(filesOf("release").has("tests/slow/limits/heavy_use_test.ts"));
   // This file gets its seeds through a helper.
@@ -161,6 +170,12 @@ Deno.test("A job fails if its filter selects no test", async () => {
 Deno.test("The hour of long use runs in soak, and not in test:release", () => {
   assert.equal(planJobs("soak").find(({ file }) => file === LONG_USE)?.environment.KAAS_TEST_SIZE, "full");
   assert.ok(!filesOf("release").has(LONG_USE));
+});
+
+Deno.test("All of Apache Kafka's tests run only if their file is named, as it is in the workflow", () => {
+  const isPlanned = (paths: string[]) => planJobs("release", paths).some(({ file }) => file === ALL_OF_APACHE_KAFKA);
+  assert.deepEqual([[], ["tests/labs"], [ALL_OF_APACHE_KAFKA]].map(isPlanned), [false, false, true]);
+  assert.ok(readSource(".github/workflows/ci.yaml").includes(ALL_OF_APACHE_KAFKA));
 });
 
 Deno.test("test:release fails if the programs of a lab are missing", async () => {

@@ -7,6 +7,7 @@ import { formatSetting, type Setting } from "../../../lib/config/setting.ts";
 import { brokerSettings } from "../../../lib/config/settings.ts";
 import { topicSettings } from "../../../lib/config/topic_settings.ts";
 import { missingFeatures } from "../../../lib/config/unused_settings.ts";
+import { apacheKafkaTables } from "./apache_kafka_tables.ts";
 import { commandReference } from "./command_reference.ts";
 import { fromPlainText } from "./markdown.ts";
 import { metricReference } from "./metric_reference.ts";
@@ -14,7 +15,12 @@ import { readSource } from "./source_files.ts";
 
 /** The tables of each document, by the name in their markers. */
 const tables: Record<string, Record<string, () => string>> = {
-  "docs/reference/compatibility.md": { "clients": clientTable, "apis": apiTable, "other apis": otherApiTable },
+  "docs/reference/compatibility.md": {
+    "Apache Kafka's tests": apacheKafkaTables,
+    "clients": clientTable,
+    "apis": apiTable,
+    "other apis": otherApiTable,
+  },
   "docs/reference/commands.md": { commands: commandReference },
   "docs/reference/metrics.md": { metrics: metricReference },
   "docs/reference/settings.md": {

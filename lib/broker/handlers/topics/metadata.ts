@@ -7,7 +7,7 @@
 
 import { YieldingItems } from "../../../base/async/yielding.ts";
 import { within } from "../../../base/clock.ts";
-import { ErrorCode, isRefusal, type Refusal, refuse } from "../../../base/errors.ts";
+import { ErrorCode, isRefusal } from "../../../base/errors.ts";
 import { collisionKey, isInternalTopic, topicNameProblem } from "../../../cluster/topics/topic_name.ts";
 import type { Topic } from "../../../cluster/topics/topic_registry.ts";
 import { metadataRequest, metadataResponse } from "../../../protocol/messages/metadata.ts";
@@ -28,7 +28,7 @@ type MetadataBroker = Pick<
   "clock" | "cluster" | "clusterId" | "config" | "nodeId" | "prompts" | "quotas" | "topics"
 >;
 
-/** How long a response waits for auto-created topics. After that, the client retries. */
+/** How long a response waits to learn whether the volume can hold the name of an auto-created topic. */
 const CREATION_TIMEOUT_MS = 1000;
 
 export function metadataHandler(broker: MetadataBroker): CheckingHandler<MetadataRequest, MetadataResponse> {
@@ -128,17 +128,23 @@ function byName(
   if (mayCreate && !allowsCreation(access, name)) return absent(ErrorCode.TOPIC_AUTHORIZATION_FAILED);
   if (topicNameProblem(name) !== null) return absent(ErrorCode.INVALID_TOPIC_EXCEPTION);
   if (!mayCreate || isInternalTopic(name)) return absent(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
-  const late = refuse(ErrorCode.LEADER_NOT_AVAILABLE, "the topic is being created");
-  const creating = getOrCreateTopic(broker, name, quota, access);
-  return within<Topic | Refusal>(broker.clock, CREATION_TIMEOUT_MS, creating, late).then(
-    (outcome) => {
-      if (!isRefusal(outcome)) return known(broker, outcome);
-      if (outcome.errorCode !== ErrorCode.INVALID_TOPIC_EXCEPTION) return absent(ErrorCode.LEADER_NOT_AVAILABLE);
-      // Kafka calls a colliding name unknown. A name that the volume cannot hold must fail at once.
-      const collides = broker.topics.namesLike(collisionKey(name)).length > 0;
-      return absent(collides ? ErrorCode.UNKNOWN_TOPIC_OR_PARTITION : outcome.errorCode);
-    },
-  );
+  return autoCreate(broker, name, { access, quota }).then(absent);
+}
+
+/**
+ * Creates a topic, and returns the error for the request that has asked for it. As with Kafka, only the client's next
+ * request finds the topic.
+ */
+async function autoCreate(
+  broker: MetadataBroker,
+  name: string,
+  { access, quota }: { readonly access: Access; readonly quota: MutationQuota },
+): Promise<ErrorCode> {
+  const outcome = await within(broker.clock, CREATION_TIMEOUT_MS, getOrCreateTopic(broker, name, quota, access), null);
+  const isInvalid = outcome !== null && isRefusal(outcome) && outcome.errorCode === ErrorCode.INVALID_TOPIC_EXCEPTION;
+  // Kafka calls a colliding name unknown. A name that the volume cannot hold must fail at once.
+  const collides = broker.topics.namesLike(collisionKey(name)).length > 0;
+  return isInvalid && !collides ? ErrorCode.INVALID_TOPIC_EXCEPTION : ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
 }
 
 /** Kafka never shows a new topic before it has leaders, and kafka-go would connect to broker -1. */

@@ -28,12 +28,14 @@ export async function runApacheKafkaTests(t: Deno.TestContext, pattern: RegExp):
   const chosen = chosenCases(catalog()).map(([, part]) => part).filter(({ name }) => pattern.test(name));
   assert.ok(chosen.length > 0, "no test of Apache Kafka has such a name");
   const remaining = chosen.filter((part) => !isFinished(part, results));
-  const logs = Deno.makeTempDirSync({ prefix: "kaas-apache-kafka-logs-" });
-  console.log(`${remaining.length} of ${chosen.length} methods and classes remain. Logs of failures stay in ${logs}`);
+  const logs = temporaryFolder({ prefix: "kaas-apache-kafka-logs-" });
+  console.log(
+    `${remaining.length} of ${chosen.length} methods and classes remain. Logs of failures stay in ${logs.path}`,
+  );
 
   const options = { installed: installed!, kaasCommand: brokerIsKaas ? await bundledCommand(folder.path) : null };
   const runPart = async (jvm: TestJvm, part: Part) => {
-    const logFolder = `${logs}/${part.name}`;
+    const logFolder = `${logs.path}/${part.name.replace("/", "-")}`;
     const ofPart = (await jvm.run(part, logFolder)).map(withKnownReason);
     results = [...results.filter((result) => !belongsTo(part, result)), ...ofPart];
     writeResults(resultsFile, results);
@@ -46,6 +48,7 @@ export async function runApacheKafkaTests(t: Deno.TestContext, pattern: RegExp):
       while (remaining.length > 0 && jvm.isUsable) await runPart(jvm, remaining.shift()!);
     }
   }));
+  if (Deno.readDirSync(logs.path).next().done) logs.remove();
 }
 
 /** Returns the parts that `adapter/src/Catalog.java` has found, by name. */

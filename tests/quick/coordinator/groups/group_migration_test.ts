@@ -40,9 +40,12 @@ async function assigned(world: GroupWorld, member: Membership): Promise<string> 
 }
 
 /** A classic group of one member, which has all of "t". */
-async function classicGroup(world: GroupWorld, options: JoinOptions = {}): Promise<Membership> {
+async function classicGroup(
+  world: GroupWorld,
+  options: JoinOptions = {},
+  assignment = writeAssignment(1, [{ topic: "t", partitions: [0, 1, 2, 3] }]),
+): Promise<Membership> {
   const member = membershipOf(await enter(world, [], options), options.instance);
-  const assignment = writeAssignment(1, [{ topic: "t", partitions: [0, 1, 2, 3] }]);
   const synced = world.groups.sync("g", {
     memberId: member.id,
     instanceId: member.instance,
@@ -60,6 +63,23 @@ async function classicGroup(world: GroupWorld, options: JoinOptions = {}): Promi
 async function rejoin(world: GroupWorld, { id, instance }: Membership, has: readonly number[]): Promise<Membership> {
   return membershipOf(await enter(world, has, { id, instance }), instance);
 }
+
+async function assertNoUpgrade(world: GroupWorld, reason: RegExp): Promise<void> {
+  const { errorCode, errorMessage } = await join(world, "new");
+  assert.equal(errorCode, ErrorCode.GROUP_ID_NOT_FOUND);
+  assert.match(errorMessage!, reason);
+}
+
+test("A group whose assignments have user data is not upgraded, and the new member is told why", async (world) => {
+  const withoutUserData = writeAssignment(1, [{ topic: "t", partitions: [0] }]).slice(0, -4);
+  await classicGroup(world, {}, Uint8Array.of(...withoutUserData, 0, 0, 0, 1, 42));
+  await assertNoUpgrade(world, /assignor sticky puts user data/);
+});
+
+test("A group with a malformed assignment is not upgraded, and the new member is told why", async (world) => {
+  await classicGroup(world, {}, Uint8Array.of(0, 1, 2));
+  await assertNoUpgrade(world, /is malformed/);
+});
 
 test("A consumer-protocol member upgrades a classic group, and waits for classic members to revoke", async (world) => {
   const old = await classicGroup(world);
@@ -107,7 +127,7 @@ test("A group is downgraded when the session of its last consumer-protocol membe
 test("A group is upgraded or downgraded only if group.consumer.migration.policy allows it", async (world) => {
   policy(world, "disabled");
   const old = await classicGroup(world);
-  assert.equal((await join(world, "new")).errorCode, ErrorCode.GROUP_ID_NOT_FOUND);
+  await assertNoUpgrade(world, /group\.consumer\.migration\.policy is disabled/);
   assert.equal(world.beat("g", old), NONE);
   policy(world, "upgrade");
   assert.equal((await join(world, "new")).errorCode, NONE);
@@ -138,7 +158,7 @@ test("An empty group takes the protocol of its first member, and keeps its offse
 
 test("A Connect group is not upgraded, and a consumer group rejects members that are no consumers", async (world) => {
   await world.stable("g", [{ type: "connect" }]);
-  assert.equal((await join(world, "new")).errorCode, ErrorCode.GROUP_ID_NOT_FOUND);
+  await assertNoUpgrade(world, /protocol type is connect/);
   await join(world, "a", {}, "other");
   const joined = (type: string, metadata: Uint8Array) => world.join("other", { type, protocols: { range: metadata } });
   const { INCONSISTENT_GROUP_PROTOCOL } = ErrorCode;

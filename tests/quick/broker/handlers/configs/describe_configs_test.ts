@@ -106,6 +106,20 @@ Deno.test("DescribeConfigs of a broker returns each setting's read-only flag and
   }, { "num.partitions": 4 });
 });
 
+Deno.test("DescribeConfigs of a broker lists a replication throttle only while it is set", async () => {
+  await withTopic(async (broker) => {
+    const throttles = async () =>
+      (await describe(broker, 4, { type: BROKER, name: "0" })).configs
+        .filter(({ name }) => /throttled\.rate|alter\.log\.dirs\.io/.test(name))
+        .map(({ name, value }) => `${name}=${value}`);
+    assert.deepEqual(await throttles(), []);
+    await broker.configStore.alter("dynamic-broker", () => new Map([["leader.replication.throttled.rate", 5000]]));
+    assert.deepEqual(await throttles(), ["leader.replication.throttled.rate=5000"]);
+    await broker.configStore.alter("dynamic-broker", () => new Map());
+    assert.deepEqual(await throttles(), []);
+  });
+});
+
 Deno.test("DescribeConfigs of a broker lists listener-prefixed settings, and hides passwords", async () => {
   const settings = {
     "listener.name.inner.ssl.client.auth": "required",

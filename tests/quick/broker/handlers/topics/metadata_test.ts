@@ -59,14 +59,15 @@ Deno.test("Metadata returns all topics for a null list, and for an empty list on
   });
 });
 
-Deno.test("Metadata auto-creates an unknown topic only if the request allows it", async () => {
+Deno.test("Metadata auto-creates an unknown topic only if the request allows it, and shows it to the next request", async () => {
   await withAdminBroker(async (broker) => {
     const forbidden = await metadata(broker, 4, { topics: named("t"), allowAutoTopicCreation: false });
     assert.equal(forbidden.topics[0].errorCode, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
     assert.equal(broker.topics.get("t"), undefined);
     const allowed = await metadata(broker, 4, { topics: named("t") });
-    assert.equal(allowed.topics[0].errorCode, ErrorCode.NONE);
-    assert.deepEqual(allowed.topics[0].partitions.map(({ leaderId }) => leaderId), [0, 0]);
+    assert.equal(allowed.topics[0].errorCode, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
+    const next = await metadata(broker, 4, { topics: named("t") });
+    assert.deepEqual(next.topics[0].partitions.map(({ leaderId }) => leaderId), [0, 0]);
   }, { settings: { "num.partitions": 2 } });
 });
 
@@ -84,12 +85,36 @@ Deno.test("Metadata creates no topic with auto.create.topics.enable=false", asyn
   }, { settings: { "auto.create.topics.enable": false } });
 });
 
-Deno.test("Concurrent Metadata requests for an unknown topic create it once, and all succeed", async () => {
+Deno.test("Concurrent Metadata requests for an unknown topic create it once", async () => {
   await withAdminBroker(async (broker) => {
     const replies = await Promise.all(Array.from({ length: 8 }, () => metadata(broker, 12, { topics: named("t") })));
-    const ids = new Set(replies.map(({ topics }) => topics[0].topicId));
-    assert.equal(ids.size, 1);
-    assert.ok(replies.every(({ topics }) => topics[0].errorCode === ErrorCode.NONE));
+    assert.ok(replies.every(({ topics }) => topics[0].errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION));
+    assert.equal(broker.topics.size, 1);
+  });
+});
+
+Deno.test("Metadata does not create a topic with the name of KRaft's metadata log", async () => {
+  await withAdminBroker(async (broker) => {
+    const { topics: [topic] } = await metadata(broker, 12, { topics: named("__cluster_metadata") });
+    assert.equal(topic.errorCode, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
+    const created = await getOrCreateTopic(broker, "__cluster_metadata");
+    assert.equal("errorCode" in created && created.errorCode, ErrorCode.INVALID_REQUEST);
+    assert.equal(broker.topics.size, 0);
+  });
+});
+
+Deno.test("Metadata v0 leaves out a replica whose broker is down, with REPLICA_NOT_AVAILABLE; v1 lists it", async () => {
+  await withAdminBroker(async (broker) => {
+    await getOrCreateTopic(broker, "t");
+    const leadership = broker.cluster.leadershipOf("t", 0)!;
+    broker.cluster.leadershipOf = () => ({ ...leadership, replicas: [0, 7] });
+    const partitionIn = async (version: number) => {
+      const [{ errorCode, replicaNodes }] =
+        (await metadata(broker, version, { topics: named("t") })).topics[0].partitions;
+      return [errorCode, replicaNodes];
+    };
+    assert.deepEqual(await partitionIn(0), [ErrorCode.REPLICA_NOT_AVAILABLE, [0]]);
+    assert.deepEqual(await partitionIn(1), [ErrorCode.NONE, [0, 7]]);
   });
 });
 
@@ -156,6 +181,7 @@ Deno.test("Metadata reports a deleted topic as unknown at once, and auto-creates
     await broker.topics.delete(first);
     const gone = await metadata(broker, 12, { topics: named("t"), allowAutoTopicCreation: false });
     assert.equal(gone.topics[0].errorCode, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
+    await metadata(broker, 12, { topics: named("t") });
     const again = await metadata(broker, 12, { topics: named("t") });
     assert.equal(again.topics[0].errorCode, ErrorCode.NONE);
     assert.notEqual(again.topics[0].topicId, first.topicId);

@@ -1,0 +1,25 @@
+/** About two minutes of Apache Kafka's integration tests: a few of each suite, and of each harness that they use. */
+
+import { installed, runApacheKafkaTests } from "./run.ts";
+
+const ESSENTIALS = [
+  "clients/PlaintextConsumerTest.test(Classic|Async)ConsumerSimpleConsumption",
+  "clients/AdminFenceProducersTest",
+  "clients/ShareConsumerTest.testExplicitAcknowledgementCommitAsync",
+  "core/AuthorizerIntegrationTest.testCommitWithTopicAndGroupRead",
+  "core/CreateTopicsRequestTest",
+  "core/JoinGroupRequestTest",
+  "core/MetadataRequestTest.testReplicaDownResponse",
+  "core/SaslScramSslEndToEndAuthorizationTest.testProduceConsumeWithWildcardAcls",
+  "core/TransactionsTest.test(BasicTransactions|FencingOnCommit)",
+  "tools/TopicCommandTest.testCreateWithInternalConfig",
+  "streams/InternalTopicIntegrationTest",
+  "connect/ExampleConnectIntegrationTest.testSinkConnector",
+  "mirrormaker/DedicatedMirrorIntegrationTest.testSingleNodeCluster",
+];
+
+Deno.test({
+  name: "The essential integration tests of Apache Kafka pass",
+  ignore: installed === null,
+  fn: (t) => runApacheKafkaTests(t, new RegExp(`^(${ESSENTIALS.join("|")})(\\.|$)`)),
+});
