@@ -37,8 +37,6 @@ import { fingerprintOf, type TopicView } from "./topic_view.ts";
 
 /** Approximate memory of an assigned partition. */
 const PARTITION_BYTES = 128;
-/** Groups with more members do not get a new target assignment for every join or leave. */
-const LARGE_GROUP = 200;
 
 export type GroupPhase = "Empty" | "NotReady" | "Assigning" | "Reconciling" | "Stable";
 
@@ -61,7 +59,7 @@ export interface GroupChanges<M extends ClientMetadata = ClientMetadata> {
 export interface MembershipSettings {
   /** The names of the available assignors, the default first. */
   readonly assignors: readonly string[];
-  /** Minimum time between two target assignments of a large group. */
+  /** Minimum time between two target assignments, unless subscriptions or topics change. */
   readonly assignmentIntervalMs: number;
   readonly sessionTimeoutMs: number;
   readonly heartbeatIntervalMs: number;
@@ -337,7 +335,7 @@ export abstract class GroupMembership<M extends ClientMetadata = ClientMetadata>
 
   /** Whether a new target assignment has to wait. */
   protected isEarly({ assignmentIntervalMs }: MembershipSettings, nowMs: number): boolean {
-    return !this.isUrgent && this.members.size > LARGE_GROUP && nowMs < this.#assignedAtMs + assignmentIntervalMs;
+    return !this.isUrgent && nowMs < this.#assignedAtMs + assignmentIntervalMs;
   }
 
   protected put(member: Member<M>): void {

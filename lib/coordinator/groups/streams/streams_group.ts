@@ -334,7 +334,9 @@ export class StreamsGroup extends GroupMembership<StreamsMetadata> {
     if (metadata.topologyEpoch < (this.topology?.epoch ?? 0)) {
       yield streamsStatus("STALE_TOPOLOGY", "The group has a later topology");
     }
-    if (nowMs < this.#delayEndMs) yield streamsStatus("ASSIGNMENT_DELAYED", "The group is waiting for further members");
+    if (nowMs < this.#delayEndMs || this.epoch > this.targetEpoch) {
+      yield streamsStatus("ASSIGNMENT_DELAYED", "The group is waiting for further members");
+    }
     if (this.configured.obstacle !== null) yield this.configured.obstacle;
     if (this.#shutdownBy !== null) {
       yield streamsStatus("SHUTDOWN_APPLICATION", `Member ${this.#shutdownBy} has asked the application to shut down`);

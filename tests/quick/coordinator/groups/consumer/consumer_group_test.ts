@@ -210,12 +210,18 @@ test("A consumer group uses the assignor that most members name, or else the fir
   assert.equal(described(world).assignor, "range");
 });
 
-test("A large group delays a new target assignment for joins, but not for a changed subscription", async (world) => {
-  world.topics.set("t", 300);
-  for (let index = 0; index < 202; index++) await join(world, `m${index}`);
+test("The assignment interval delays a new target for a join, but not for a changed subscription", async (world) => {
+  world.settings = { ...world.settings, consumer: { ...world.settings.consumer, assignmentIntervalMs: 1000 } };
+  await join(world, "m0");
+  await join(world, "m1");
   const { targetEpoch } = described(world);
   assert.equal(described(world).phase, "Assigning");
-  await beat(world, "g", { memberId: "m1", memberEpoch: 3, topicNames: ["t", "x"], owned: partsOf(world, []) });
+  await beat(world, "g", {
+    memberId: "m1",
+    memberEpoch: targetEpoch,
+    topicNames: ["t", "x"],
+    owned: partsOf(world, []),
+  });
   assert.ok(described(world).targetEpoch > targetEpoch);
   await join(world, "late");
   assert.equal(described(world).phase, "Assigning");

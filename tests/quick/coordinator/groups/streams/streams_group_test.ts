@@ -128,6 +128,17 @@ test(
 );
 
 test(
+  "A member that joins within the assignment interval is told that its assignment is delayed",
+  async (world, a, b) => {
+    world.settings = { ...world.settings, streams: { ...NO_DELAY.streams, assignmentIntervalMs: 1000 } };
+    await a.beat();
+    assert.deepEqual(await statusOf(b), [StreamsStatusCode.ASSIGNMENT_DELAYED]);
+    await world.pass(1000);
+    assert.deepEqual(await statusOf(b), []);
+  },
+);
+
+test(
   "A streams group's offsets survive a switch to classic and back, and expire once it is empty",
   async (world, a) => {
     world.settings = { ...world.settings, offsetRetentionMs: 1000 };
