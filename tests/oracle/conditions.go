@@ -47,6 +47,12 @@ func (p *pair) conditions(at int, d difference) map[string]bool {
 		}
 	case *kmsg.AlterConfigsRequest:
 		all["a resource is named twice"] = len(r.Resources) > len(valuesOf[string](r, "ResourceName"))
+		all["the cluster-wide settings lose min.insync.replicas"] = slices.ContainsFunc(r.Resources, func(one kmsg.AlterConfigsRequestResource) bool {
+			return one.ResourceType == kmsg.ConfigResourceTypeBroker && one.ResourceName == "" && !slices.Contains(valuesOf[string](one.Configs, "Name"), "min.insync.replicas")
+		})
+	case *kmsg.DescribeConfigsRequest:
+		configs, _ := d.a.([]any)
+		all["Kafka lists only min.insync.replicas"] = len(configs) == 1 && strings.Contains(fmt.Sprint(configs[0]), "Name:min.insync.replicas")
 	case *kmsg.OffsetFetchRequest:
 		all["an epoch has no member id"] = slices.ContainsFunc(r.Groups, func(g kmsg.OffsetFetchRequestGroup) bool { return g.MemberID == nil && g.MemberEpoch >= 0 })
 	case *kmsg.DescribeShareGroupOffsetsRequest:

@@ -43,7 +43,7 @@ Deno.test("ConsumerGroupHeartbeat returns a joining member's partitions by topic
     const other = await ask(handler, messages, 1, byPattern);
     assert.deepEqual([other.errorCode, other.memberEpoch], [ErrorCode.NONE, 3]);
     assert.deepEqual(other.assignment, { topicPartitions: [] });
-  }));
+  }, { settings: { "group.consumer.assignment.interval.ms": 0 } }));
 
 Deno.test("ConsumerGroupHeartbeat explains INVALID_REQUEST, and returns UNSUPPORTED_VERSION if disabled", async () => {
   await withGroupBroker(async (broker) => {

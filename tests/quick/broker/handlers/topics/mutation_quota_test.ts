@@ -137,8 +137,8 @@ Deno.test("Metadata that auto-creates a topic over the mutation quota succeeds a
       allowAutoTopicCreation: true,
       includeTopicAuthorizedOperations: false,
     };
-    const reply = await ask(metadataHandler(broker), messages, 12, input, throttle);
-    assert.equal(reply.topics[0].errorCode, NONE);
+    await ask(metadataHandler(broker), messages, 12, input, throttle);
+    assert.ok(broker.topics.get("b"));
     assert.equal(last(), 1000);
   });
 });

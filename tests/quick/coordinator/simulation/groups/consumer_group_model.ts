@@ -7,7 +7,7 @@
 
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
-import { GroupWorld } from "../../../../support/groups/group_world.ts";
+import { GroupWorld, NO_DELAY } from "../../../../support/groups/group_world.ts";
 import type { SeededRandom } from "../../../../support/simulation/seeded_random.ts";
 import { ClassicClient, ConsumerClient, GROUP, type ModelClient } from "./consumer_group_clients.ts";
 
@@ -31,7 +31,8 @@ export class ConsumerGroupModel {
   }
 
   static async start(random: SeededRandom): Promise<ConsumerGroupModel> {
-    const model = new ConsumerGroupModel(await GroupWorld.start({ seed: random.below(2 ** 31) }), random);
+    const settings = { consumer: { ...NO_DELAY.consumer, assignmentIntervalMs: random.pick([0, 1000]) } };
+    const model = new ConsumerGroupModel(await GroupWorld.start({ seed: random.below(2 ** 31), settings }), random);
     model.#makeTopic();
     return model;
   }

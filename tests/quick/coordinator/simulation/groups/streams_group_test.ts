@@ -67,6 +67,8 @@ class StreamsModel implements Model {
 
 Deno.test("Under random failures, a streams task is never active twice, nor assigned twice to one process", () =>
   runModel(20, 100, async (random) => {
-    const settings = { streams: { ...NO_DELAY.streams, standbyReplicas: 1 } };
+    const settings = {
+      streams: { ...NO_DELAY.streams, standbyReplicas: 1, assignmentIntervalMs: random.pick([0, 1000]) },
+    };
     return new StreamsModel(await GroupWorld.start({ seed: random.below(2 ** 31), settings }), random);
   }));
