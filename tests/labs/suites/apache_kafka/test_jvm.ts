@@ -61,10 +61,8 @@ export class TestJvm implements AsyncDisposable {
     while (true) {
       const line = await this.#nextLine();
       this.#isUsable = line !== undefined && line !== "done, exiting";
-      if (line === undefined) {
-        return [...results, { test: part.name, outcome: "failed", reason: "the JVM hung or died" }];
-      }
-      if (line.startsWith("done")) return results;
+      if (line === undefined) return [...results, failure(part, "the JVM hung or died")];
+      if (line.startsWith("done")) return results.length > 0 ? results : [failure(part, "JUnit found no test")];
       const [method, outcome, reason] = line.split("\t");
       results.push({ test: method === "" ? part.name : `${className}.${method}`, outcome: outcome as Outcome, reason });
     }
@@ -82,4 +80,8 @@ export class TestJvm implements AsyncDisposable {
     clearTimeout(timer);
     return value;
   }
+}
+
+function failure({ name }: Part, reason: string): Result {
+  return { test: name, outcome: "failed", reason };
 }

@@ -11,11 +11,14 @@ import java.util.Optional;
 import java.util.TreeMap;
 import kafka.server.KafkaConfig;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.message.DescribeUserScramCredentialsRequestData;
 import org.apache.kafka.common.message.MetadataResponseData;
 import org.apache.kafka.common.message.MetadataResponseData.MetadataResponsePartition;
 import org.apache.kafka.common.message.MetadataResponseData.MetadataResponseTopic;
 import org.apache.kafka.common.requests.AbstractRequest;
 import org.apache.kafka.common.requests.AbstractResponse;
+import org.apache.kafka.common.requests.DescribeUserScramCredentialsRequest;
+import org.apache.kafka.common.requests.DescribeUserScramCredentialsResponse;
 import org.apache.kafka.common.requests.MetadataRequest;
 
 /** A kaas process in the place of one of Kafka's brokers. It keeps its ports through restarts. */
@@ -74,9 +77,11 @@ final class Broker {
     }
 
     /** Sends a request as a super user. */
-    AbstractResponse send(AbstractRequest request) throws IOException {
+    AbstractResponse send(AbstractRequest request) {
         try (var connection = new Connection(settings.listeners.forAdapter)) {
             return connection.send(request);
+        } catch (IOException e) {
+            throw new UncheckedIOException(e);
         }
     }
 
@@ -85,7 +90,7 @@ final class Broker {
         var request = MetadataRequest.Builder.allTopics().build((short) 12);
         try {
             if (isRunning()) lastMetadata = (MetadataResponseData) send(request).data();
-        } catch (IOException e) {
+        } catch (UncheckedIOException e) {
             System.err.println("No metadata from broker " + id + ": " + e);
         }
         return lastMetadata;
@@ -108,6 +113,12 @@ final class Broker {
             topic.partitions().forEach(p -> leaders.put(topic.name() + "/" + p.partitionIndex(), p.leaderId()));
         }
         return leaders;
+    }
+
+    List<String> scramUsers() {
+        var request = new DescribeUserScramCredentialsRequest.Builder(new DescribeUserScramCredentialsRequestData());
+        var response = (DescribeUserScramCredentialsResponse) send(request.build());
+        return response.data().results().stream().map(result -> result.user()).toList();
     }
 
     private Process spawn() throws Exception {

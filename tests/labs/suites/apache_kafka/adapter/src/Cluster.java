@@ -102,6 +102,10 @@ final class Cluster {
         await("the deletion of " + topic, () -> running().stream().allMatch(broker -> broker.topic(topic).isEmpty()));
     }
 
+    void awaitUser(String name) throws InterruptedException {
+        await("the user " + name, () -> running().stream().allMatch(broker -> broker.scramUsers().contains(name)));
+    }
+
     /** Returns the ID of a wanted broker, once that broker says that it leads the partition. */
     int awaitLeader(TopicPartition partition, IntPredicate isWanted) throws InterruptedException {
         var leaders = new ArrayList<Integer>();

@@ -4,13 +4,13 @@ import static java.util.concurrent.CompletableFuture.completedFuture;
 import static net.bytebuddy.matcher.ElementMatchers.isDeclaredBy;
 import static net.bytebuddy.matcher.ElementMatchers.not;
 
-import java.io.IOException;
 import java.lang.reflect.InvocationHandler;
 import java.util.Collection;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Properties;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Supplier;
 import kafka.network.SocketServer;
@@ -24,9 +24,11 @@ import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.acl.AclBinding;
 import org.apache.kafka.common.acl.AclBindingFilter;
+import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.internals.Plugin;
 import org.apache.kafka.common.message.CreateAclsRequestData;
 import org.apache.kafka.common.message.DeleteAclsRequestData;
+import org.apache.kafka.common.message.DescribeConfigsRequestData;
 import org.apache.kafka.common.network.ListenerName;
 import org.apache.kafka.common.protocol.Errors;
 import org.apache.kafka.common.requests.CreateAclsRequest;
@@ -35,11 +37,19 @@ import org.apache.kafka.common.requests.DeleteAclsRequest;
 import org.apache.kafka.common.requests.DeleteAclsResponse;
 import org.apache.kafka.common.requests.DescribeAclsRequest;
 import org.apache.kafka.common.requests.DescribeAclsResponse;
+import org.apache.kafka.common.requests.DescribeConfigsRequest;
+import org.apache.kafka.common.requests.DescribeConfigsResponse;
+import org.apache.kafka.common.requests.DescribeDelegationTokenRequest;
+import org.apache.kafka.common.requests.DescribeDelegationTokenResponse;
+import org.apache.kafka.common.security.token.delegation.DelegationToken;
+import org.apache.kafka.common.security.token.delegation.TokenInformation;
+import org.apache.kafka.common.security.token.delegation.internals.DelegationTokenCache;
 import org.apache.kafka.controller.Controller;
 import org.apache.kafka.controller.ResultOrError;
 import org.apache.kafka.metadata.KRaftMetadataCache;
 import org.apache.kafka.metadata.LeaderAndIsr;
 import org.apache.kafka.metadata.LeaderRecoveryState;
+import org.apache.kafka.server.BrokerLifecycleManager;
 import org.apache.kafka.server.authorizer.AclCreateResult;
 import org.apache.kafka.server.authorizer.AclDeleteResult;
 import org.apache.kafka.server.authorizer.Authorizer;
@@ -67,6 +77,15 @@ final class Fakes {
         });
     }
 
+    static BrokerLifecycleManager lifecycleManager() {
+        return fake(BrokerLifecycleManager.class,
+            (method, args) -> method.equals("initialUnfenceFuture") ? completedFuture(null) : UNKNOWN);
+    }
+
+    static DelegationTokenCache tokenCache(Broker broker) {
+        return fake(DelegationTokenCache.class, (method, args) -> method.equals("tokens") ? tokens(broker) : UNKNOWN);
+    }
+
     static KafkaApis apis(Broker broker) {
         return fake(KafkaApis.class, (method, args) -> switch (method) {
             case "brokerId" -> broker.id;
@@ -89,6 +108,7 @@ final class Fakes {
             case "contains" -> args[0] instanceof TopicPartition partition
                 ? broker.partition(partition).isPresent()
                 : broker.topic((String) args[0]).isPresent();
+            case "topicConfig" -> topicOverrides(broker, (String) args[0]);
             case "numPartitions" -> broker.topic((String) args[0]).map(topic -> topic.partitions().size());
             case "getLeaderAndIsr" -> broker.partition(partitionOf(args)).map(partition -> new LeaderAndIsr(
                 partition.leaderId(), partition.leaderEpoch(), partition.isrNodes(), LeaderRecoveryState.RECOVERED, 0));
@@ -125,12 +145,12 @@ final class Fakes {
         return Option.apply(Plugin.wrapInstance(authorizer, null, "authorizer.class.name"));
     }
 
-    private static List<AclBinding> describeAcls(Broker broker, AclBindingFilter filter) throws IOException {
+    private static List<AclBinding> describeAcls(Broker broker, AclBindingFilter filter) {
         var response = (DescribeAclsResponse) broker.send(new DescribeAclsRequest.Builder(filter).build());
         return DescribeAclsResponse.aclBindings(response.acls());
     }
 
-    private static List<?> createAcls(Broker broker, List<AclBinding> acls) throws IOException {
+    private static List<?> createAcls(Broker broker, List<AclBinding> acls) {
         var data = new CreateAclsRequestData().setCreations(acls.stream().map(CreateAclsRequest::aclCreation).toList());
         var response = (CreateAclsResponse) broker.send(new CreateAclsRequest.Builder(data).build());
         return response.results().stream()
@@ -138,13 +158,32 @@ final class Fakes {
             .toList();
     }
 
-    private static List<?> deleteAcls(Broker broker, List<AclBindingFilter> filters) throws IOException {
+    private static List<?> deleteAcls(Broker broker, List<AclBindingFilter> filters) {
         var data = new DeleteAclsRequestData()
             .setFilters(filters.stream().map(DeleteAclsRequest::deleteAclsFilter).toList());
         var response = (DeleteAclsResponse) broker.send(new DeleteAclsRequest.Builder(data).build());
         return response.filterResults().stream()
             .map(result -> completedFuture(new AclDeleteResult(Errors.forCode(result.errorCode()).exception())))
             .toList();
+    }
+
+    private static List<TokenInformation> tokens(Broker broker) {
+        var response = (DescribeDelegationTokenResponse) broker.send(new DescribeDelegationTokenRequest.Builder(null).build());
+        return response.tokens().stream().map(DelegationToken::tokenInfo).toList();
+    }
+
+    private static Properties topicOverrides(Broker broker, String topic) {
+        var resource = new DescribeConfigsRequestData.DescribeConfigsResource()
+            .setResourceType(ConfigResource.Type.TOPIC.id())
+            .setResourceName(topic)
+            .setConfigurationKeys(null);
+        var request = new DescribeConfigsRequest.Builder(new DescribeConfigsRequestData().setResources(List.of(resource)));
+        var overrides = new Properties();
+        for (var config : ((DescribeConfigsResponse) broker.send(request.build())).data().results().get(0).configs()) {
+            boolean isOverride = config.configSource() == DescribeConfigsResponse.ConfigSource.TOPIC_CONFIG.id();
+            if (isOverride) overrides.put(config.name(), config.value());
+        }
+        return overrides;
     }
 
     private static TopicPartition partitionOf(Object[] topicAndIndex) {

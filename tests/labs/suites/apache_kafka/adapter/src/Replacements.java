@@ -8,8 +8,10 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import kafka.integration.KafkaServerTestHarness;
 import kafka.server.BrokerServer;
 import kafka.server.ControllerServer;
+import kafka.server.KafkaBroker;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.internals.Topic;
 import org.apache.kafka.common.network.ListenerName;
@@ -21,6 +23,7 @@ import org.apache.kafka.common.test.api.Type;
 import org.apache.kafka.connect.runtime.isolation.PluginDiscoveryMode;
 import org.apache.kafka.metadata.BrokerState;
 import org.apache.kafka.metadata.storage.Formatter;
+import org.junit.platform.engine.FilterResult;
 import scala.Option;
 
 /** Every method of Kafka that the adapter replaces, and what runs in its place. No test method is among them. */
@@ -74,6 +77,8 @@ public final class Replacements {
         // Kafka runs most tests with separate controllers, and again with combined ones. For kaas these are the same.
         replace(KIT + "api.ClusterConfig", "clusterTypes", Replacements::oneClusterType);
         replace(KIT + "junit.ClusterTestExtensions", "processClusterTestInternal", Replacements::firstInvocation);
+        // This filter would leave out the tests that Kafka marks as flaky.
+        replace(KIT + "junit.KafkaPostDiscoveryFilter", "apply", call -> FilterResult.included(null));
         // TestRunner asks for a new JVM if a test has left threads behind.
         replace("kafka.server.QuorumTestHarness$", "verifyNoUnexpectedThreads", call -> null);
         replace("kafka.api.SaslSetup", "initializeKerberos", call -> {
@@ -95,6 +100,8 @@ public final class Replacements {
                 case "brokerState" -> broker.isRunning() ? BrokerState.RUNNING : BrokerState.NOT_RUNNING;
                 case "boundPort" -> broker.port(call.<ListenerName>arg(0).value());
                 case "socketServer" -> Fakes.socketServer(broker);
+                case "lifecycleManager" -> Fakes.lifecycleManager();
+                case "tokenCache" -> Fakes.tokenCache(broker);
                 case "metadataCache" -> Fakes.metadataCache(broker);
                 case "dataPlaneRequestProcessor" -> Fakes.apis(broker);
                 case "authorizerPlugin" -> Fakes.authorizer(broker.config, () -> broker);
@@ -148,6 +155,9 @@ public final class Replacements {
     }
 
     private static void replaceScalaHelpers() {
+        replace("kafka.integration.KafkaServerTestHarness", "waitForUserScramCredentialToAppearOnAllBrokers",
+            call -> perform(() -> clusterOf(((KafkaServerTestHarness) call.self()).brokers()).awaitUser(call.arg(0))));
+
         String utils = "kafka.utils.TestUtils$";
         replace(utils, "createOffsetsTopicWithAdmin", call -> scala.collection.immutable.Map$.MODULE$.empty());
         replace(utils, "createTransactionStateTopicWithAdmin", call -> scala.collection.immutable.Map$.MODULE$.empty());
@@ -155,7 +165,7 @@ public final class Replacements {
             call -> perform(Cluster.of(call.<ControllerServer>arg(1).clusterId())::awaitSameMetadata));
         replace(utils, "verifyTopicDeletion", call -> perform(() -> clusterOf(call.arg(2)).awaitDeletion(call.arg(0))));
         replace(utils, "shutdownServers", call -> {
-            scala.collection.Iterable<BrokerServer> servers = call.arg(0);
+            scala.collection.Iterable<KafkaBroker> servers = call.arg(0);
             boolean deletesData = call.arg(1);
             if (deletesData && servers.nonEmpty()) clusterOf(servers).remove();
             return ORIGINAL;
@@ -233,7 +243,7 @@ public final class Replacements {
         return Cluster.of(((ClusterInstance) call.self()).clusterId());
     }
 
-    private static Cluster clusterOf(scala.collection.Iterable<BrokerServer> servers) {
+    private static Cluster clusterOf(scala.collection.Iterable<KafkaBroker> servers) {
         return Cluster.of(servers.head().clusterId());
     }
 
