@@ -217,18 +217,19 @@ function fetchOffsets(
       return { topics: all, errorCode };
     });
   }
-  const found = wanted.map(({ name, topicId, partitionIndexes }) => {
+  const found: Response["groups"][number]["topics"] = [];
+  const refused: typeof found = [];
+  for (const { name, topicId, partitionIndexes } of wanted) {
     const topic = hasIds ? topics.readable.getById(topicId)?.name : name;
     const refusal = topic === undefined ? ErrorCode.UNKNOWN_TOPIC_ID : access.check("Describe", "topic", topic);
-    return {
-      name,
-      topicId,
-      partitions: partitionIndexes.map((index) =>
-        topic === undefined || refusal ? resultOf(index, undefined, refusal) : namedResultIn(topic, index)
-      ),
-    };
-  });
-  return { topics: found, errorCode };
+    if (topic === undefined || refusal) {
+      refused.push({ name, topicId, partitions: partitionIndexes.map((index) => resultOf(index, undefined, refusal)) });
+    } else {
+      found.push({ name, topicId, partitions: partitionIndexes.map((index) => namedResultIn(topic, index)) });
+    }
+  }
+  // As in Kafka, the refused topics come last.
+  return { topics: found.concat(refused), errorCode };
 }
 
 function resultOf(partitionIndex: number, committed: CommittedOffset | undefined, errorCode: ErrorCode) {

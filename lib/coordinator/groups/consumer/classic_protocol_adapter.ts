@@ -35,10 +35,14 @@ export class ClassicProtocolAdapter {
   join(request: JoinRequest, settings: MembershipSettings, nowMs: number): JoinReply {
     const { metadata: sent } = request;
     const { group } = this;
-    const subscription = subscriptionOf(sent.protocols);
-    if (request.protocolType !== CONSUMER_PROTOCOL_TYPE || subscription === null || !this.#sharesProtocol(request)) {
+    if (request.protocolType !== CONSUMER_PROTOCOL_TYPE || !this.#sharesProtocol(request)) {
       return refusedJoin(ErrorCode.INCONSISTENT_GROUP_PROTOCOL);
     }
+    if (request.memberId === "" && sent.instanceId === null && request.needsKnownId) {
+      return this.#refusalIfFull(settings.maxSize) ?? refusedJoin(ErrorCode.MEMBER_ID_REQUIRED, this.newMemberId());
+    }
+    const subscription = subscriptionOf(sent.protocols);
+    if (subscription === null) return refusedJoin(ErrorCode.INCONSISTENT_GROUP_PROTOCOL);
     const metadata: ConsumerMetadata = {
       instanceId: sent.instanceId,
       rackId: subscription.rackId,
@@ -147,16 +151,17 @@ export class ClassicProtocolAdapter {
     // Issued ids are not tracked. But a client that claims partitions is a former member and must give them up first.
     const wasRemoved = request.memberId !== "" && (instanceId !== null || ownedPartitions.length > 0);
     if (wasRemoved) return refusedJoin(ErrorCode.UNKNOWN_MEMBER_ID);
-    if (group.members.size >= maxSize) {
-      limitReached("group.consumer.max.size");
-      return refusedJoin(ErrorCode.GROUP_MAX_SIZE_REACHED);
-    }
-    if (request.memberId === "" && instanceId === null && request.needsKnownId) {
-      return refusedJoin(ErrorCode.MEMBER_ID_REQUIRED, memberId);
-    }
+    const full = this.#refusalIfFull(maxSize);
+    if (full !== null) return full;
     const member = new Member(memberId, metadata);
     group.enter(member);
     return member;
+  }
+
+  #refusalIfFull(maxSize: number): JoinReply | null {
+    if (this.group.members.size < maxSize) return null;
+    limitReached("group.consumer.max.size");
+    return refusedJoin(ErrorCode.GROUP_MAX_SIZE_REACHED);
   }
 
   /** Whether the member shares a protocol with all classic members, as a later downgrade requires. */

@@ -166,6 +166,16 @@ test("A Connect group is not upgraded, and a consumer group rejects members that
   assert.equal((await joined("consumer", new Uint8Array(1))).reply.errorCode, INCONSISTENT_GROUP_PROTOCOL);
 });
 
+test("A consumer group gives a classic member its ID before it reads the member's subscription", async (world) => {
+  await join(world, "a");
+  const { reply } = await world.join("g", { protocols: { range: new Uint8Array(0) }, needsKnownId: true });
+  assert.equal(reply.errorCode, ErrorCode.MEMBER_ID_REQUIRED);
+  assert.equal(
+    (await enter(world, [], { id: reply.memberId, protocols: { range: subscribing(["t"], []) } })).errorCode,
+    NONE,
+  );
+});
+
 test("A consumer group rejects a classic member that shares no protocol with the other classic ones", async (world) => {
   await join(world, "a");
   const metadata = subscribing(["t"], []);

@@ -43,6 +43,15 @@ Deno.test("OffsetFetch does not return a deleted topic's offset for a recreated 
     assert.deepEqual(await fetched(null), [5, 5], "also while the topic's files hang");
   }));
 
+Deno.test("OffsetFetch lists a topic that it refuses after the others, as Kafka does", () =>
+  withGroupBroker(async (broker) => {
+    const topics = [crypto.randomUUID(), broker.topics.get("t")!.topicId]
+      .map((topicId) => ({ name: "", topicId, partitionIndexes: [0] }));
+    const { groups } = await ask(offsetFetchHandler(broker), messages, 10, { groups: [{ groupId: "g", topics }] });
+    const errorCodes = groups[0].topics.map(({ partitions }) => partitions[0].errorCode);
+    assert.deepEqual(errorCodes, [ErrorCode.NONE, ErrorCode.UNKNOWN_TOPIC_ID]);
+  }));
+
 /** Commits offset 5 in partition 0 for the group `g`, as soon as it has a coordinator. */
 async function commit({ groups }: Broker, topic: string, topicId: string | undefined): Promise<void> {
   await groups.of("g").loaded;

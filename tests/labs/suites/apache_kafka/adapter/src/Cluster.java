@@ -1,8 +1,8 @@
 package kaas.adapter;
 
+import java.io.File;
 import java.io.IOException;
 import java.io.UncheckedIOException;
-import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
@@ -19,7 +19,7 @@ import org.apache.kafka.common.requests.AlterUserScramCredentialsRequest;
 import org.apache.kafka.common.security.scram.internals.ScramFormatter;
 import org.apache.kafka.common.utils.Utils;
 
-/** The kaas processes that stand for the brokers of one test cluster. They share a new data folder. */
+/** The kaas processes that stand for the brokers of one test cluster. They share new data folders. */
 final class Cluster {
     private static final Map<String, Cluster> ALL = new ConcurrentHashMap<>();
     private static final long WAIT_MS = 60_000;
@@ -27,7 +27,7 @@ final class Cluster {
     private static final Pattern SCRAM_USER = Pattern.compile("(SCRAM-SHA-\\d+)=\\[name=(.*),password=(.*)]");
 
     final String id;
-    final Path folder;
+    volatile List<String> dataFolders;
     /** Never started; only its settings and feature levels count. */
     volatile ControllerServer controller;
     /** The users with which the test has formatted Kafka's log, until the first broker has been told. */
@@ -36,7 +36,7 @@ final class Cluster {
 
     private Cluster(String id) {
         this.id = id;
-        folder = Path.of(System.getProperty("java.io.tmpdir"), "kaas-" + id);
+        dataFolders = List.of(System.getProperty("java.io.tmpdir") + "/kaas-" + id);
     }
 
     static Cluster of(String id) {
@@ -61,7 +61,7 @@ final class Cluster {
     void remove() {
         brokers.values().forEach(Broker::kill);
         try {
-            Utils.delete(folder.toFile());
+            for (String folder : dataFolders) Utils.delete(new File(folder));
         } catch (IOException e) {
             throw new UncheckedIOException(e);
         }
@@ -69,6 +69,10 @@ final class Cluster {
 
     List<Broker> running() {
         return brokers.values().stream().filter(Broker::isRunning).toList();
+    }
+
+    Broker broker(int id) {
+        return running().stream().filter(broker -> broker.id == id).findAny().orElseThrow();
     }
 
     Broker anyBroker() {

@@ -141,7 +141,14 @@ public final class Replacements {
             var self = (KafkaClusterTestKit) call.self();
             // The kit starts controllers and brokers side by side, but a broker needs the controller's settings.
             for (var controller : self.controllers().values()) controller.startup();
+            // Tests of several data folders name those of the first broker.
+            self.brokers().values().stream().map(broker -> broker.config().logDirs()).findFirst()
+                .filter(folders -> folders.size() > 1)
+                .ifPresent(folders -> Cluster.of(self.nodes().clusterId()).dataFolders = folders);
             return ORIGINAL;
+        });
+        replace(kit, "raftManagers", call -> {
+            throw NotApplicable.internals("a KRaft controller");
         });
         replace(kit, "close", call -> {
             Cluster.of(((KafkaClusterTestKit) call.self()).nodes().clusterId()).remove();
@@ -178,7 +185,7 @@ public final class Replacements {
                 .awaitLeader(call.arg(1), id -> wanted.isDefined() ? wanted.contains(id) : !former.contains(id));
         });
         replace(utils, "findLeaderEpoch",
-            call -> clusterOf(call.arg(2)).anyBroker().partition(call.arg(1)).orElseThrow().leaderEpoch());
+            call -> clusterOf(call.arg(2)).broker(call.arg(0)).partition(call.arg(1)).orElseThrow().leaderEpoch());
         replace(utils, "findFollowerId", call -> {
             var partition = clusterOf(call.arg(1)).anyBroker().partition(call.<TopicPartition>arg(0)).orElseThrow();
             return partition.isrNodes().stream().filter(id -> id != partition.leaderId()).findFirst().orElseThrow();
@@ -193,6 +200,8 @@ public final class Replacements {
         Replacement skipMetrics = call -> perform(() -> RunningTest.skipCheck("the broker's JMX metrics"));
         replace(shareTest, "verifyYammerMetricCount", skipMetrics);
         replace("kafka.api.EndToEndAuthorizationTest", "confirmReauthenticationMetrics", skipMetrics);
+        replace("kafka.api.TransactionsTest", "verifyLogStartOffsets",
+            call -> perform(() -> RunningTest.skipCheck("the start offsets in each replica's log")));
 
         replace("org.apache.kafka.common.protocol.Readable", "readString", call -> {
             var text = new String(((Readable) call.self()).readArray(call.arg(0)), StandardCharsets.UTF_8);

@@ -40,7 +40,7 @@ final class Settings {
         }
         values.put("node.id", String.valueOf(config.nodeId()));
         values.put("cluster.id", cluster.id);
-        values.put("log.dirs", cluster.folder.toString());
+        values.put("log.dirs", String.join(",", cluster.dataFolders));
         listeners = new Listeners(config, values);
         for (String name : values.stringPropertyNames()) {
             if (name.matches(NAMES_CLASSES) && !isBuiltIn(values.getProperty(name))) throw plugIn(name);
