@@ -28,7 +28,7 @@ final class Cluster {
 
     final String id;
     volatile List<String> dataFolders;
-    /** Never started; only its settings and feature levels count. */
+    /** Never started; only its settings count. */
     volatile ControllerServer controller;
     /** The users with which the test has formatted Kafka's log, until the first broker has been told. */
     final List<String> initialUsers = new ArrayList<>();

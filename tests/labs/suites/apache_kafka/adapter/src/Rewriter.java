@@ -30,7 +30,7 @@ public final class Rewriter {
         .and(not(isBridge()))
         .and(not(nameMatches(".*\\$.*|log(ger|gerName|Ident|Context)|msgWithLogIdent|is\\w+Enabled")))
         .and(not(namedOneOf("trace", "debug", "info", "warn", "error", "fatal", "lock", "time", "config", "clusterId",
-            "sharedServer", "bootstrapMetadata", "socketServerFirstBoundPortFuture")));
+            "sharedServer", "socketServerFirstBoundPortFuture")));
 
     /** Takes the folder for the copies. */
     public static void main(String[] args) throws Exception {

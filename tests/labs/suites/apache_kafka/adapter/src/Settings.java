@@ -4,16 +4,11 @@ import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.Collection;
-import java.util.HashMap;
 import java.util.List;
 import java.util.Properties;
 import java.util.stream.Collectors;
-import kafka.server.ControllerServer;
 import kafka.server.KafkaConfig;
 import org.apache.kafka.common.config.types.Password;
-import org.apache.kafka.common.metadata.FeatureLevelRecord;
-import org.apache.kafka.server.common.Feature;
-import org.apache.kafka.server.common.MetadataVersion;
 
 /** The server.properties of a kaas process: the test's own settings, except for addresses, folders and the quorum. */
 final class Settings {
@@ -31,7 +26,6 @@ final class Settings {
     private final Properties values = new Properties();
 
     Settings(Cluster cluster, KafkaConfig config) throws Exception {
-        excuseLowerFeatureLevels(cluster.controller);
         // kaas has no separate controller, so a broker also takes the settings that only the controller has.
         for (var source : List.of(cluster.controller.config(), config)) {
             source.originals().forEach((name, value) -> {
@@ -60,23 +54,6 @@ final class Settings {
 
     static NotApplicable plugIn(String setting) {
         return NotApplicable.missingFeature("a Java plug-in: " + setting.replaceFirst("^listener\\.name\\.\\w+\\.", ""));
-    }
-
-    /** kaas has one level of each feature. A test that asks for a lower level still runs, but may fail. */
-    private static void excuseLowerFeatureLevels(ControllerServer controller) {
-        var latest = new HashMap<String, Short>();
-        latest.put(MetadataVersion.FEATURE_NAME, MetadataVersion.LATEST_PRODUCTION.featureLevel());
-        for (var feature : Feature.PRODUCTION_FEATURES) {
-            latest.put(feature.featureName(), feature.defaultLevel(MetadataVersion.latestTesting()));
-        }
-        latest.remove("kraft.version");
-        var wanted = new HashMap<String, Short>();
-        for (var record : controller.bootstrapMetadata().records()) {
-            if (record.message() instanceof FeatureLevelRecord level) wanted.put(level.name(), level.featureLevel());
-        }
-        latest.forEach((name, level) -> {
-            if (wanted.getOrDefault(name, (short) 0) < level) RunningTest.excuse("missing feature", "a lower " + name);
-        });
     }
 
     private static String textOf(Object value) {
