@@ -15,7 +15,7 @@ import { type Part, TestJvm } from "./test_jvm.ts";
 export const installed = installedFolder("apache-kafka-tests");
 
 /** The tests mostly wait, so two JVMs share a core. */
-const JVMS = Number(Deno.env.get("KAAS_TEST_JVMS") ?? 2 * navigator.hardwareConcurrency);
+const JVMS = Number(Deno.env.get("KAAS_TEST_JVMS") ?? 2 * Math.min(navigator.hardwareConcurrency, 8));
 
 /**
  * Runs the parts whose names match `pattern` and `KAAS_TEST_CASES`, and reports each test that applies as a step.

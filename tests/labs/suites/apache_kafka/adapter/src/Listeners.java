@@ -1,8 +1,6 @@
 package kaas.adapter;
 
-import java.io.IOException;
 import java.net.InetAddress;
-import java.net.ServerSocket;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
@@ -53,7 +51,7 @@ final class Listeners {
 
     private void addListenerOfTest(Endpoint listener, String defaultBuilder) throws Exception {
         String name = listener.listener();
-        int port = listener.port() == 0 ? freePort() : listener.port();
+        int port = listener.port() == 0 ? Ports.next() : listener.port();
         ports.put(name, port);
         String ownBuilder = (String) settings.remove(prefixOf(name) + PRINCIPAL_BUILDER);
         String builder = ownBuilder != null ? ownBuilder : defaultBuilder;
@@ -62,14 +60,14 @@ final class Listeners {
             add(name, protocol, port, port);
             if (protocol.name.startsWith("SASL")) addUsersOfJaasFile(name);
         } else {
-            var behindProxy = new Connection.Endpoint(freePort(), userOf(builder, listener));
+            var behindProxy = new Connection.Endpoint(Ports.next(), userOf(builder, listener));
             proxied.put(port, behindProxy);
             addWithUser(name, behindProxy, port);
         }
     }
 
-    private Connection.Endpoint addListenerOfAdapter() throws IOException {
-        var endpoint = new Connection.Endpoint(freePort(), "adapter");
+    private Connection.Endpoint addListenerOfAdapter() {
+        var endpoint = new Connection.Endpoint(Ports.next(), "adapter");
         addWithUser(ADAPTER, endpoint, endpoint.port());
         settings.merge("super.users", "User:" + endpoint.user(), (others, own) -> others + ";" + own);
         if (!proxied.isEmpty()) {
@@ -129,11 +127,5 @@ final class Listeners {
 
     private static String prefixOf(String listener) {
         return "listener.name." + listener.toLowerCase() + ".";
-    }
-
-    private static int freePort() throws IOException {
-        try (var socket = new ServerSocket(0, 1, InetAddress.getLoopbackAddress())) {
-            return socket.getLocalPort();
-        }
     }
 }
