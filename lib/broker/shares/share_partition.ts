@@ -352,7 +352,7 @@ export class SharePartition {
   }
 }
 
-/** Lists the batches of a read from `first`, without those of aborted transactions and their markers. */
+/** Lists the batches of a read from `first`, without those of aborted transactions. As in Kafka, markers stay. */
 function stretchOf(first: number, bytes: Uint8Array, aborted: readonly AbortedRange[]): FetchedRange {
   const coming = aborted.toSorted((a, b) => b.firstOffset - a.firstOffset);
   const aborting = new Set<number>();
@@ -361,8 +361,8 @@ function stretchOf(first: number, bytes: Uint8Array, aborted: readonly AbortedRa
   for (let at = 0; at < bytes.length; at += sizeInBytes(bytes, at)) {
     end = nextOffset(bytes, at);
     while (coming.length > 0 && coming.at(-1)!.firstOffset < end) aborting.add(coming.pop()!.producerId);
-    const isAborted = isTransactional(bytes, at) && aborting.has(producerId(bytes, at));
     if (isControl(bytes, at)) aborting.delete(producerId(bytes, at));
+    const isAborted = isTransactional(bytes, at) && aborting.has(producerId(bytes, at));
     if (!isAborted && recordsCount(bytes, at) > 0) batches.push({ first: baseOffset(bytes, at), end });
   }
   return { first, end, batches };

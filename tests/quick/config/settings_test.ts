@@ -21,6 +21,7 @@ import {
 import { parseOverrides } from "../../../lib/config/topic_config.ts";
 import { brokerSynonyms, topicSetting, topicSettings } from "../../../lib/config/topic_settings.ts";
 import { type SettingFact, settingFacts } from "../../support/clients/setting_facts.ts";
+import { readSource } from "../../support/source/source_files.ts";
 
 const allSettings: readonly Setting[] = [...Object.values(brokerSettings), ...Object.values(topicSettings)];
 
@@ -192,23 +193,13 @@ Deno.test("A setting that Kafka describes only while it is set is not listed, an
   }
 });
 
-/** The settings for which kaas refuses a number that Kafka accepts, and why. */
-const stricter: Readonly<Record<string, string>> = {
-  "broker.session.timeout.ms": "no volume renews a lease four times in less than 100 ms",
-  "log.cleaner.io.buffer.load.factor": "a table cannot be more than full, or less than empty",
-  "log.cleaner.io.max.bytes.per.second": "compaction would never advance",
-  "log.flush.interval.ms": "it is the default of flush.ms, which cannot be negative",
-  "log.flush.scheduler.interval.ms": "it is the default of flush.ms, which cannot be negative",
-  "sasl.oauthbearer.clock.skew.seconds": "a negative tolerance would refuse valid tokens",
-  "sasl.oauthbearer.jwks.endpoint.refresh.ms": "below 100 ms, a broker would flood the identity provider",
-  "sasl.server.max.receive.size": "nobody could authenticate, or anybody could take unbounded memory",
-};
-
-Deno.test("Every number that Kafka accepts for a setting is accepted, except for the settings that are listed as stricter", () => {
+Deno.test("Every number that Kafka accepts for a setting is accepted, except for those that settings.md lists", () => {
   const refusing = settingFacts().filter((fact) =>
     settingOf(fact) !== undefined && fact.accepted.some((value) => !accepts(fact, value))
   );
-  assert.deepEqual(refusing.map(({ name }) => name), Object.keys(stricter));
+  const table = readSource("docs/reference/settings.md").split("### Bounds")[1].split("\n## ")[0];
+  const listed = [...table.matchAll(/^\| (`.*?) \|/gm)].flatMap(([, cell]) => cell.replaceAll("`", "").split(", "));
+  assert.deepEqual(refusing.map(({ name }) => name), listed);
 });
 
 Deno.test("Every number that Kafka's definition of a setting refuses is refused, except for small segments", () => {

@@ -227,7 +227,7 @@ shareTest("Invalid ShareAcknowledge and ShareFetch requests fail and change no s
   assert.equal(await a.acknowledge([0, 4, "accept"]), 0);
 });
 
-shareTest("With read_committed, ShareFetch stops at open transactions and skips aborted ones", {
+shareTest("With read_committed, ShareFetch stops at open transactions and skips aborted ones but for their markers", {
   "share.isolation.level": "read_committed",
 }, async (world) => {
   const a = world.member();
@@ -241,8 +241,8 @@ shareTest("With read_committed, ShareFetch stops at open transactions and skips 
     await world.pass(0);
     return await a.take();
   };
-  assert.deepEqual([await transact(false), await transact(true)], ["2-2#1", "4-7#1"]);
-  await a.acknowledge([2, 2, "accept"], [4, 7, "accept", "accept", "accept", "gap"]);
+  assert.deepEqual([await transact(false), await transact(true)], ["2-3#1", "4-7#1"]);
+  await a.acknowledge([2, 3, "accept", "gap"], [4, 7, "accept", "accept", "accept", "gap"]);
   assert.deepEqual(await world.queue.position(), [8, 0]);
 });
 

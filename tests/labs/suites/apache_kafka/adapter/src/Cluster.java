@@ -12,11 +12,11 @@ import java.util.function.IntPredicate;
 import java.util.regex.Pattern;
 import kafka.server.BrokerServer;
 import kafka.server.ControllerServer;
-import org.apache.kafka.clients.admin.ScramMechanism;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.message.AlterUserScramCredentialsRequestData;
 import org.apache.kafka.common.requests.AlterUserScramCredentialsRequest;
 import org.apache.kafka.common.security.scram.internals.ScramFormatter;
+import org.apache.kafka.common.security.scram.internals.ScramMechanism;
 import org.apache.kafka.common.utils.Utils;
 
 /** The kaas processes that stand for the brokers of one test cluster. They share new data folders. */
@@ -82,12 +82,12 @@ final class Cluster {
     synchronized void addInitialUsers(Broker broker) throws Exception {
         for (String argument : initialUsers) {
             var user = SCRAM_USER.matcher(argument).results().findFirst().orElseThrow();
-            var mechanism = org.apache.kafka.common.security.scram.internals.ScramMechanism.forMechanismName(user.group(1));
+            var mechanism = ScramMechanism.forMechanismName(user.group(1));
             var formatter = new ScramFormatter(mechanism);
             byte[] salt = formatter.secureRandomBytes();
             var credential = new AlterUserScramCredentialsRequestData.ScramCredentialUpsertion()
                 .setName(user.group(2))
-                .setMechanism(ScramMechanism.fromMechanismName(user.group(1)).type())
+                .setMechanism(mechanism.type())
                 .setIterations(mechanism.minIterations())
                 .setSalt(salt)
                 .setSaltedPassword(formatter.saltedPassword(user.group(3), salt, mechanism.minIterations()));

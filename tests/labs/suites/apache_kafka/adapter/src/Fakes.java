@@ -168,7 +168,8 @@ final class Fakes {
     }
 
     private static List<TokenInformation> tokens(Broker broker) {
-        var response = (DescribeDelegationTokenResponse) broker.send(new DescribeDelegationTokenRequest.Builder(null).build());
+        var request = new DescribeDelegationTokenRequest.Builder(null).build();
+        var response = (DescribeDelegationTokenResponse) broker.send(request);
         return response.tokens().stream().map(DelegationToken::tokenInfo).toList();
     }
 
@@ -177,9 +178,10 @@ final class Fakes {
             .setResourceType(ConfigResource.Type.TOPIC.id())
             .setResourceName(topic)
             .setConfigurationKeys(null);
-        var request = new DescribeConfigsRequest.Builder(new DescribeConfigsRequestData().setResources(List.of(resource)));
+        var data = new DescribeConfigsRequestData().setResources(List.of(resource));
+        var response = (DescribeConfigsResponse) broker.send(new DescribeConfigsRequest.Builder(data).build());
         var overrides = new Properties();
-        for (var config : ((DescribeConfigsResponse) broker.send(request.build())).data().results().get(0).configs()) {
+        for (var config : response.data().results().get(0).configs()) {
             boolean isOverride = config.configSource() == DescribeConfigsResponse.ConfigSource.TOPIC_CONFIG.id();
             if (isOverride) overrides.put(config.name(), config.value());
         }
@@ -191,7 +193,9 @@ final class Fakes {
     }
 
     private static List<Node> nodes(Broker broker) {
-        return broker.metadata().brokers().stream().map(b -> new Node(b.nodeId(), b.host(), b.port(), b.rack())).toList();
+        return broker.metadata().brokers().stream()
+            .map(listed -> new Node(listed.nodeId(), listed.host(), listed.port(), listed.rack()))
+            .toList();
     }
 
     private static Optional<Node> node(Broker broker, int id) {

@@ -39,7 +39,9 @@ final class Listeners {
         String defaultBuilder = (String) settings.remove(PRINCIPAL_BUILDER);
         for (var listener : listeners) addListenerOfTest(listener, defaultBuilder);
 
-        var plaintext = listeners.stream().filter(one -> one.securityProtocol() == SecurityProtocol.PLAINTEXT).findAny();
+        var plaintext = listeners.stream()
+            .filter(listener -> listener.securityProtocol() == SecurityProtocol.PLAINTEXT)
+            .findAny();
         boolean hasAuthorizer = !settings.getProperty("authorizer.class.name", "").isEmpty();
         forAdapter = plaintext.isPresent() && proxied.isEmpty() && !hasAuthorizer
             ? new Connection.Endpoint(ports.get(plaintext.get().listener()), null)

@@ -94,7 +94,10 @@ public final class Replacements {
             var broker = Cluster.brokerOf((BrokerServer) call.self());
             return switch (call.method()) {
                 case "startup" -> perform(broker::start);
-                case "shutdown" -> perform(Arrays.asList(call.args()).contains(Duration.ZERO) ? broker::kill : broker::stop);
+                case "shutdown" -> {
+                    boolean hasNoTime = Arrays.asList(call.args()).contains(Duration.ZERO);
+                    yield perform(hasNoTime ? broker::kill : broker::stop);
+                }
                 case "awaitShutdown" -> perform(() -> Cluster.await("the exit of a broker", () -> !broker.isRunning()));
                 case "isShutdown" -> !broker.isRunning();
                 case "brokerState" -> broker.isRunning() ? BrokerState.RUNNING : BrokerState.NOT_RUNNING;
@@ -158,7 +161,8 @@ public final class Replacements {
         String instance = KIT + "ClusterInstance";
         replace(instance, "ensureConsistentMetadata", call -> perform(clusterOfInstance(call)::awaitSameMetadata));
         replace(instance, "waitTopicCreation", call -> Topic.isInternal(call.arg(0)) ? null : ORIGINAL);
-        replace(instance, "waitTopicDeletion", call -> perform(() -> clusterOfInstance(call).awaitDeletion(call.arg(0))));
+        replace(instance, "waitTopicDeletion",
+            call -> perform(() -> clusterOfInstance(call).awaitDeletion(call.arg(0))));
     }
 
     private static void replaceScalaHelpers() {
@@ -233,7 +237,7 @@ public final class Replacements {
         return ((Set<?>) types.get(call.self())).size() > 1 ? Set.of(Type.KRAFT) : ORIGINAL;
     }
 
-    /** Kafka's method returns an invocation of the test for each cluster type. Calls that method, and keeps the first. */
+    /** Calls Kafka's method, which returns an invocation of the test for each cluster type, and keeps the first. */
     private static Object firstInvocation(Call call) throws ReflectiveOperationException {
         if (isListingInvocations) return ORIGINAL;
         var method = Arrays.stream(call.self().getClass().getDeclaredMethods())

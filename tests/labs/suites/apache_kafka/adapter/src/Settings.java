@@ -53,7 +53,7 @@ final class Settings {
     }
 
     static NotApplicable plugIn(String setting) {
-        return NotApplicable.missingFeature("a Java plug-in: " + setting.replaceFirst("^listener\\.name\\.\\w+\\.", ""));
+        return NotApplicable.missingFeature("a Java plug-in: " + setting);
     }
 
     private static String textOf(Object value) {

@@ -46,7 +46,8 @@ public final class TestRunner implements TestExecutionListener {
         for (String line = input.readLine(); line != null; line = input.readLine()) {
             String[] fields = line.split("\t");
             logFolder = Files.createDirectories(Path.of(fields[2]));
-            var request = LauncherDiscoveryRequestBuilder.request().selectors(selectorsOf(fields[0], fields[1])).build();
+            var selectors = selectorsOf(fields[0], fields[1]);
+            var request = LauncherDiscoveryRequestBuilder.request().selectors(selectors).build();
             try (var file = new FileOutputStream(logFolder.resolve("test.log").toFile())) {
                 log = file;
                 RunningTest.begin();
