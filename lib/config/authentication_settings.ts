@@ -167,8 +167,7 @@ export const authenticationSettings = {
     "delegation.token.expiry.check.interval.ms": long(
       3600000,
       atLeast(1),
-      "No effect: expired tokens are removed when a token is created.",
-      accepted,
+      "How long an expired token is still described.",
     ),
     "delegation.token.expiry.time.ms": long(
       86400000,

@@ -34,7 +34,8 @@ function withBounds<Type extends string, Name extends string>(
 
 /** Declares the times that consumer, share and streams groups each have. */
 function timesOf<Type extends string>(type: Type) {
-  const assignment = `Minimum interval between assignments of a ${type} group, unless subscriptions or topics change.`;
+  const assignment =
+    `Minimum interval between assignments of a ${type} group, unless its topics change or a member unsubscribes.`;
   const heartbeat = `Heartbeat interval given to the members of a ${type} group.`;
   const session = `A member of a ${type} group is removed if it sends no heartbeat for this long.`;
   const dynamic = { update: "cluster-wide" } as const;

@@ -202,9 +202,15 @@ export class FolderMoves {
 
   /** Yields to requests, and throttles to `replica.alter.log.dirs.io.max.bytes.per.second`. */
   async #pace(bytes: number): Promise<void> {
-    const perSecond = this.options.config.perWorker("replica.alter.log.dirs.io.max.bytes.per.second");
-    await sleep(this.options.clock, Math.min(60_000, bytes / Math.max(1, perSecond) * 1000), this.#stopping.signal)
-      .catch(() => {});
+    const { clock, config } = this.options;
+    const { signal } = this.#stopping;
+    // The rate is read again each second, so that a higher limit ends the wait.
+    for (let owedBytes = bytes; owedBytes > 0 && !signal.aborted;) {
+      const perSecond = Math.max(1, config.perWorker("replica.alter.log.dirs.io.max.bytes.per.second"));
+      const paidBytes = Math.min(owedBytes, perSecond);
+      await sleep(clock, paidBytes / perSecond * 1000, signal).catch(() => {});
+      owedBytes -= paidBytes;
+    }
   }
 }
 

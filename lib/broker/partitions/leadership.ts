@@ -8,7 +8,7 @@
  */
 
 import { Mutex } from "../../base/async/mutex.ts";
-import type { Clock } from "../../base/clock.ts";
+import { type Clock, until } from "../../base/clock.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
 import {
   type Assignment,
@@ -37,6 +37,8 @@ import type { TopicPropagation } from "./topic_propagation.ts";
 const REPORTED_TAKEOVERS = 8;
 /** Pause before an assignment is applied again after an error. */
 const RETRY_MS = 500;
+/** How long the creation of partitions waits for them to move to the brokers that its request names. */
+const CHOSEN_LEADERS_WAIT = { intervalMs: 10, timeoutMs: 5000 };
 
 /** Receives changes of coordinator shards, which are assigned like partitions. */
 export interface CoordinatorListener {
@@ -103,7 +105,13 @@ export class Leadership implements TopicListener, MembershipListener {
         Array.from(leaders, ([partition, replicas]) => ({ topic: topic.name, partition, replicas })),
       );
     }
-    await this.options.propagation.added(topic, () => this.#isServedOrGone(topic, firstPartition));
+    const { clock, propagation } = this.options;
+    const isServed = () => this.#isServedOrGone(topic, firstPartition);
+    await propagation.added(topic, isServed);
+    // The controller can find the partitions before it hears of the choices. It then moves them at once.
+    if (this.#hasChosenLeaders(topic, leaders)) return;
+    await until(clock, () => this.#hasChosenLeaders(topic, leaders), CHOSEN_LEADERS_WAIT);
+    await propagation.added(topic, isServed);
   }
 
   async topicFound(topic: Topic): Promise<void> {
@@ -336,6 +344,14 @@ export class Leadership implements TopicListener, MembershipListener {
     if (isHandover) this.#handovers++;
     await partitions.takeovers.openWhenRoom(partition);
     if (isHandover && this.#handovers-- % REPORTED_TAKEOVERS === 0) void membership.report.publish();
+  }
+
+  #hasChosenLeaders({ name }: Topic, leaders: ManualLeaders): boolean {
+    return leaders.entries().every(([partition, [preferred]]) => {
+      const leadership = this.options.assignment.leadershipOf(name, partition);
+      if (leadership === null) return true;
+      return (leadership.replicas?.[0] ?? leadership.chosen) === preferred && leadership.movesTo === null;
+    });
   }
 
   #isServedOrGone(topic: Topic, firstPartition: number): boolean {

@@ -13,8 +13,8 @@
  *
  * Invariants:
  * - At most {@link MAX_UNANSWERED} requests are in flight. None starts while {@link MAX_PENDING_BYTES} of requests are
- *   pending, or {@link MAX_UNWRITTEN_BYTES} of responses are unwritten. A request with a possibly large response starts
- *   only when no other response is pending.
+ *   pending, or {@link MAX_UNWRITTEN_BYTES} of responses are unwritten. A request with a possibly large response, or one
+ *   that depends on a log's end, starts only when no other response is pending.
  * - A client that exceeds a quota gets its response, but no further request starts until the throttle time has passed.
  * - Time and memory are charged to the client (`lib/base/client.ts`), which waits when it has reached its limit.
  * - One write is in flight at a time. Responses that become ready meanwhile are batched into the next.
@@ -401,7 +401,9 @@ export class Connection implements ExchangeOwner {
 
   #start(exchange: Exchange, frame: Uint8Array): boolean {
     if (exchange.state === "pending") {
-      if ((exchange.handler.largeReplies && !this.#replies.isEmpty) || !this.#takeTurn(exchange)) {
+      const { largeReplies, waitsForEarlier } = exchange.handler;
+      const isBehindOthers = (largeReplies || waitsForEarlier) && !this.#replies.isEmpty;
+      if (isBehindOthers || !this.#takeTurn(exchange)) {
         this.#parked ??= { exchange, frame };
         return false;
       }

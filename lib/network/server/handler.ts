@@ -75,6 +75,12 @@ export interface Handler<Req, Res> {
    * written, so that a connection holds one large reply at most.
    */
   readonly largeReplies?: boolean;
+  /**
+   * Whether the request starts only when every earlier reply of its connection is written, as all do in Kafka. A request
+   * that depends on a log's end needs this. Otherwise its answer could be older than that of a waiting Fetch or Produce
+   * before it, and the client would see the log shrink.
+   */
+  readonly waitsForEarlier?: boolean;
   /** With `largeReplies`: whether a response that finds no memory may be dropped, and the request handled again later. */
   readonly isRepeatable?: boolean;
   /** A top-level error after which clients retry. Replaces a large response while the client has far too many unread. */

@@ -72,7 +72,8 @@ export class Authentication {
     const { config, clock, stateFiles } = options;
     const secretKey = config.get("delegation.token.secret.key");
     this.users = new UserStore(stateFiles);
-    this.tokens = secretKey ? new TokenStore(stateFiles, secretKey, (user) => this.#secretsOf(user)) : null;
+    const keptMs = config.get("delegation.token.expiry.check.interval.ms");
+    this.tokens = secretKey ? new TokenStore(stateFiles, secretKey, (user) => this.#secretsOf(user), keptMs) : null;
     this.#failures = new FailedLogins(clock, config.get("max.failed.authentication.rate"));
     this.accounts = new Accounts({ clock, users: this.users, tokens: this.tokens });
     this.#securities = listenerSecurities(config);

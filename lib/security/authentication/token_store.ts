@@ -38,19 +38,20 @@ const MAX_RENEWER_CHARACTERS = 256 * 1024;
 
 const MAX_RENEWERS = 100;
 
-/** An expired token is still known for this long, which is the interval of Kafka's sweep. */
-const KEPT_MS = 3_600_000;
-
 /** Keeps the tokens in sync with their file. */
 export class TokenStore {
   readonly file: StateFile<typeof NO_TOKENS>;
   #byId = new Map<string, { readonly token: DelegationToken; readonly fingerprint: string }>();
 
-  /** @param secretsOf returns texts that change when a password of the user does */
+  /**
+   * @param secretsOf returns texts that change when a password of the user does
+   * @param keptMs how long an expired token is still known
+   */
   constructor(
-    options: StateOptions,
+    private readonly options: StateOptions,
     private readonly secretKey: string,
     private readonly secretsOf: (user: string) => string[],
+    private readonly keptMs: number,
   ) {
     this.file = new StateFile(options, {
       name: "tokens.json",
@@ -71,10 +72,11 @@ export class TokenStore {
     return Array.from(this.#byId.values(), ({ token }) => token);
   }
 
-  /** Returns a token unless it is revoked. */
+  /** Returns a token unless it is revoked, or has expired so long ago that it is no longer known. */
   get(id: string): DelegationToken | undefined {
     const token = this.#byId.get(id)?.token;
-    if (!token?.credentials?.length) return token;
+    if (token === undefined || token.expiresMs + this.keptMs <= this.options.clock.wallMs()) return undefined;
+    if (!token.credentials?.length) return token;
     const present = this.#credentialsOf(token);
     return token.credentials.every((one) => present.includes(one)) ? token : undefined;
   }
@@ -101,7 +103,7 @@ export class TokenStore {
     }
     const token = { ...given, credentials: this.#credentialsOf(given) };
     return await this.alter(() => {
-      for (const keptMs of [KEPT_MS, 0]) {
+      for (const keptMs of [this.keptMs, 0]) {
         const isKept = ({ id, owner, expiresMs }: DelegationToken) =>
           expiresMs + keptMs > token.issuedMs && (keptMs > 0 || owner !== token.owner || this.get(id) !== undefined);
         const tokens = [...this.all().filter(isKept), token];

@@ -10,6 +10,7 @@ import {
   WireBroker,
   withWireBroker,
 } from "../../support/brokers/wire_broker.ts";
+import { servedApis } from "../../support/clients/loose_client.ts";
 
 const versions = Array.from({ length: fetchRequest.maxVersion + 1 }, (_, version) => version);
 /** Longer than any test may take: who waits this long waits for ever. */
@@ -99,6 +100,37 @@ Deno.test("A request pipelined after a delayed Fetch is answered after it", asyn
     const { correlationId, body } = await client.receive(fetchResponse, 12);
     assert.equal(correlationId, expected);
     assert.deepEqual(fetchedValues(body.responses[0].partitions[0].records), ["a"]);
+  }
+});
+
+Deno.test("Requests that are pipelined after a delayed Fetch see the records that the Fetch returns", async () => {
+  await using broker = await WireBroker.start();
+  await broker.createTopic("t");
+  const partitions = [{
+    partition: 0,
+    partitionIndex: 0,
+    currentLeaderEpoch: -1,
+    leaderEpoch: 0,
+    timestamp: -1,
+    offset: -1,
+  }];
+  const input = {
+    replicaId: -1,
+    isolationLevel: 0,
+    timeoutMs: 10_000,
+    topics: [{ name: "t", topic: "t", partitions }],
+  };
+  let endOffset = 0;
+  for (const api of ["ListOffsets", "OffsetForLeaderEpoch", "DeleteRecords"]) {
+    const client = await broker.connect();
+    const { request, response } = servedApis.get(api)!;
+    await client.send(fetchRequest, 12, broker.fetchInput("t", { 0: endOffset }, { maxWaitMs: FOR_EVER_MS }));
+    await client.send(request, request.maxVersion, input);
+    await broker.listOffset("t", -1);
+    await broker.append("t", batchOf(["a"]));
+    await client.receive(fetchResponse, 12);
+    const [answer] = (await client.receive(response, request.maxVersion)).body.topics[0].partitions;
+    assert.equal(answer.offset ?? answer.endOffset ?? answer.lowWatermark, ++endOffset, api);
   }
 });
 

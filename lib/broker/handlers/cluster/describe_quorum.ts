@@ -63,6 +63,7 @@ async function quorumOf({ clock, cluster, heartbeats, nodeId }: Dependencies) {
   const replica = (replicaId: number, version: number) => ({
     replicaId,
     logEndOffset: Math.min(version, highWatermark),
+    lastFetchTimestamp: nowMs,
     lastCaughtUpTimestamp: version >= highWatermark ? nowMs : -1,
   });
   const observers = cluster.registered().filter(({ record, alive }) => alive && record.nodeId !== leaderId)

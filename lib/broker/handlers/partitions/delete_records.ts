@@ -24,6 +24,7 @@ export function deleteRecordsHandler(
   return {
     request: deleteRecordsRequest,
     response: deleteRecordsResponse,
+    waitsForEarlier: true,
     async handle(request, _, access) {
       const items = new YieldingItems();
       const asked = request.topics.filter(({ partitions }) => partitions.length > 0);

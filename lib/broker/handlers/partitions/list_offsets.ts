@@ -45,6 +45,7 @@ export function listOffsetsHandler(broker: Broker): CheckingHandler<ListOffsetsR
   return {
     request: listOffsetsRequest,
     response: listOffsetsResponse,
+    waitsForEarlier: true,
     async handle(request, context, access) {
       const repeated = repeatedPartitions(request);
       const topics: ListOffsetsResponse["topics"][number][] = [];

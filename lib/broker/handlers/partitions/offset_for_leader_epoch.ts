@@ -25,6 +25,7 @@ export function offsetForLeaderEpochHandler(
   return {
     request: offsetForLeaderEpochRequest,
     response: offsetForLeaderEpochResponse,
+    waitsForEarlier: true,
     async handle(request, _, access) {
       const topics = [];
       for (const { topic, partitions } of request.topics) {

@@ -59,7 +59,7 @@ export interface GroupChanges<M extends ClientMetadata = ClientMetadata> {
 export interface MembershipSettings {
   /** The names of the available assignors, the default first. */
   readonly assignors: readonly string[];
-  /** Minimum time between two target assignments, unless subscriptions or topics change. */
+  /** Minimum time between two target assignments, unless topics change or a member unsubscribes. */
   readonly assignmentIntervalMs: number;
   readonly sessionTimeoutMs: number;
   readonly heartbeatIntervalMs: number;

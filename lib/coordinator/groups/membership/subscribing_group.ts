@@ -39,8 +39,10 @@ export abstract class SubscribingGroup<M extends Subscriber> extends GroupMember
       (before.clientHost === metadata.clientHost || sameTexts(member.topics, this.#subscribed.of(metadata)));
     if (isSame) return true;
     this.changes.unsubscribed.push(member.topics);
+    const formerTopics = member.topics;
     this.#subscribe(member);
-    this.isUrgent = true;
+    // A member must not keep a topic that it has left. Further topics can wait for the assignment interval.
+    this.isUrgent ||= !new Set(formerTopics).isSubsetOf(new Set(member.topics));
     this.raiseEpoch();
     return true;
   }

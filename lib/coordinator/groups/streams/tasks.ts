@@ -37,8 +37,10 @@ export function taskSetOf(lists: TaskLists<TaskIds | null>): TopicPartitions | n
   return tasks.build();
 }
 
+/** Lists the tasks of each role, sorted by subtopology as in Kafka. */
 export function listTasks(tasks: TopicPartitions): TaskLists {
-  const all = listPartitions(tasks).map(({ topicId: key, partitions }) => ({ ...parseTaskKey(key), partitions }));
+  const all = listPartitions(tasks).map(({ topicId: key, partitions }) => ({ ...parseTaskKey(key), partitions }))
+    .sort((a, b) => a.subtopologyId < b.subtopologyId ? -1 : 1);
   const inRole = (wanted: TaskRole) => all.flatMap(({ role, ...ids }) => role === wanted ? ids : []);
   return {
     activeTasks: inRole(TaskRole.active),

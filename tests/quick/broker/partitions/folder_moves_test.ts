@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { findDamage } from "../../../../lib/admin/repair.ts";
-import { systemRandom } from "../../../../lib/base/clock.ts";
+import { sleep, systemRandom } from "../../../../lib/base/clock.ts";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { FolderMoves } from "../../../../lib/broker/partitions/folder_moves.ts";
 import type { Partition } from "../../../../lib/broker/partitions/partition.ts";
@@ -114,6 +114,18 @@ async function appendTo(partition: Partition, value: string | Uint8Array = "x"):
   assert.ok(outcome.kind === "appended");
   await log.durable(outcome.ticket);
 }
+
+Deno.test("A throttled move to another data folder goes on when its throttle is removed", async () => {
+  await world(async ({ root, config, moves, lead, resumed }) => {
+    await appendTo(lead(4), new Uint8Array(100_000));
+    config.replaceAltered("dynamic-broker", new Map([["replica.alter.log.dirs.io.max.bytes.per.second", 1]]));
+    await moves.request("t", 0, `${root}/other`);
+    await sleep(steadyClock, 300);
+    assert.deepEqual(resumed, []);
+    config.replaceAltered("dynamic-broker", new Map());
+    await until(() => resumed.length > 0, "the move");
+  });
+});
 
 Deno.test("A partition that moves to another data folder keeps its records and its leader epoch", async () => {
   await world(async ({ root, moves, leadershipOf, lead, moveTo }) => {

@@ -42,6 +42,27 @@ Deno.test("A successor neither syncs the old leader's records again nor opens it
   assert.equal(world.failure, null);
 });
 
+Deno.test("New partitions are reported only when their chosen brokers lead, even if the controller finds them first", async () => {
+  const world = await worldOf([0, 1, 2]);
+  const { membership: { report }, metadata: { topics }, cluster } = world.processes.get(0)!.node!;
+  const chooseLeaders = report.chooseLeaders.bind(report);
+  report.chooseLeaders = async (choices) => {
+    await report.topicChanged("orders");
+    await sleep(world.clock, 500);
+    await chooseLeaders(choices);
+  };
+  const { partitionCount } = topics.get("orders")!;
+  const added = [partitionCount, partitionCount + 1, partitionCount + 2];
+  const leaders = new Map(added.map((partition) => [partition, [2]]));
+  let reported: unknown;
+  void topics.addPartitions(topics.get("orders")!, partitionCount + added.length, () => ({ leaders }))
+    .then(() => reported = added.map((partition) => cluster.leadershipOf("orders", partition)?.nodeId));
+  await world.pass(4000);
+  assert.deepEqual(reported, [2, 2, 2]);
+  for (const process of world.processes.values()) world.kill(process);
+  assert.equal(world.failure, null);
+});
+
 Deno.test("A failed topic deletion does not make a broker lead again in a leader epoch that it released", async () => {
   const world = await worldOf([0]);
   const process = world.processes.get(0)!;

@@ -210,7 +210,7 @@ test("A consumer group uses the assignor that most members name, or else the fir
   assert.equal(described(world).assignor, "range");
 });
 
-test("The assignment interval delays a new target for a join, but not for a changed subscription", async (world) => {
+test("The assignment interval delays a new target for a join or a further topic, but not for a dropped topic", async (world) => {
   world.settings = { ...world.settings, consumer: { ...world.settings.consumer, assignmentIntervalMs: 1000 } };
   await join(world, "m0");
   await join(world, "m1");
@@ -222,6 +222,8 @@ test("The assignment interval delays a new target for a join, but not for a chan
     topicNames: ["t", "x"],
     owned: partsOf(world, []),
   });
+  assert.equal(described(world).targetEpoch, targetEpoch);
+  await beat(world, "g", { memberId: "m1", memberEpoch: targetEpoch, topicNames: ["x"], owned: partsOf(world, []) });
   assert.ok(described(world).targetEpoch > targetEpoch);
   await join(world, "late");
   assert.equal(described(world).phase, "Assigning");

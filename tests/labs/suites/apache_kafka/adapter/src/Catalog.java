@@ -17,6 +17,7 @@ import java.util.jar.JarEntry;
 import java.util.jar.JarFile;
 import java.util.regex.Pattern;
 import kafka.server.QuorumTestHarness;
+import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.platform.commons.annotation.Testable;
 import org.junit.platform.commons.support.AnnotationSupport;
@@ -73,7 +74,9 @@ public final class Catalog {
         if (!usesHarness && !startsCluster && !mentions(type, Pattern.compile("/ClusterTe"))) return List.of();
         var tests = methodsWith(type, Testable.class);
         if (tests.isEmpty()) return List.of();
-        if (startsCluster && !usesHarness && !methodsWith(type, BeforeAll.class).isEmpty()) return List.of("");
+        boolean sharesState =
+            !methodsWith(type, BeforeAll.class).isEmpty() || !methodsWith(type, AfterAll.class).isEmpty();
+        if (startsCluster && !usesHarness && sharesState) return List.of("");
         boolean hasClusterTests = tests.stream().anyMatch(Catalog::isClusterTest);
         return tests.stream().filter(test -> !hasClusterTests || isClusterTest(test)).map(Method::getName).toList();
     }
