@@ -21,32 +21,41 @@ const internals: Rule[] = [
     "PlaintextAdminIntegrationTest.testDeleteRecordsAfterCorruptRecords",
     "ServerShutdownTest",
   ],
-  ["the settings in the broker's JVM", "DynamicConfigChangeTest.testDynamic(Group|Share)CoordinatorConfigChange"],
+  [
+    "the settings in the broker's JVM",
+    "ConfigCommandIntegrationTest.testUpdateBrokerConfigNotAffectedByInvalidConfig",
+    "DynamicConfigChangeTest.testDynamic(Group|Share)CoordinatorConfigChange",
+  ],
   [
     "a KRaft controller",
     "KRaftClusterTest.test(AuthorizerFailureFoundInControllerStartup|SnapshotCount|TimedOutHeartbeats)",
   ],
+  ["the broker's memory pool", "SocketServerMemoryPoolTest"],
 ];
 
 const missingFeatures: Rule[] = [
   [
     "`__transaction_state`",
+    "ConsoleConsumerTest.testTransactionLogMessageFormatter",
     "AddPartitionsToTxnRequestServerTest.test(VerifyOnly|OneSuccessOneErrorInBatchedRequest)",
     "PlaintextAdminIntegrationTest.testDescribeTransactions",
   ],
   [
     "changing `__consumer_offsets`",
+    "TopicCommandTest.testDeleteInternalTopic",
     "ConsumerIntegrationTest.testSingleCoordinatorOwnershipAfterPartitionReassignment",
     "GroupCoordinatorIntegrationTest",
     "PlaintextAdminIntegrationTest.testDeleteTopicsWithIds",
     "WriteTxnMarkersRequestTest",
   ],
   ["connection limits for each listener", "DynamicConnectionQuotaTest"],
+  ["`__share_group_state`", "ShareConsumerTest.testSharePartitionLagOn(Group|Share)CoordinatorMovement"],
 ];
 
 const differences: Rule[] = [
   [
     "there is no KRaft quorum",
+    "MetadataQuorumCommandTest.testDescribeQuorum(Replication|Status)Successful",
     "BootstrapControllersIntegrationTest.testDescribeMetadataQuorum",
     "DescribeQuorumRequestTest",
     "KRaftClusterTest.testDescribeQuorumRequestToBrokers",
@@ -59,6 +68,10 @@ const differences: Rule[] = [
   ],
   [
     "each feature has one level",
+    "CordonedLogDirsIntegrationTest.testFeatureNotEnabled(StaticConfig)?",
+    "DeleteStreamsGroupTest.testDeleteAllGroupsAfterVersionDowngrade",
+    "KRaftClusterTest.testUpdateMetadataVersion",
+    "\\w+RequestTest.test\\w+(WhenFeatureFlagNotEnabled|WhenConfigsDisabled|WhenDisabledByFeatureConfig)",
     "ApiVersionsResponseIntegrationTest",
     "KRaftClusterTest.testDescribeKRaftVersion",
     "PlaintextAdminIntegrationTest.testElectUnclean\\w+",
@@ -66,27 +79,30 @@ const differences: Rule[] = [
   ],
   [
     "the list of APIs or settings",
-    "ApiVersionsRequestTest.testApiVersionsRequest(IncludesUnreleasedApis)?",
+    "ApiVersionsRequestTest.testApiVersionsRequest(IncludesUnreleasedApis|ValidationV0)?",
     "PlaintextAdminIntegrationTest.testDescribeAndAlterConfigs",
     "SaslApiVersionsRequestTest.testApiVersionsRequest(BeforeSaslHandshakeRequest|WithUnsupportedVersion)",
   ],
   [
     "a partition has one copy",
+    "EligibleLeaderReplicasIntegrationTest",
+    "ProducerFailureHandlingTest.testNotEnoughReplicasAfterBrokerShutdown",
     "ClientRebootstrapTest.testProducerRebootstrap",
-    "DeleteTopicsRequestTest.testTopicDeletionClusterHasOfflinePartitions",
     "FetchRequestTest.test(CurrentEpochValidation|EpochValidationWithinFetchSession)(V12)?",
     "KRaftClusterTest.testIncrementalAlterConfigs",
-    "ListOffsetsRequestTest.testListOffsetsErrorCodes",
+    "ListOffsetsRequestTest.test(CurrentEpochValidation|ListOffsetsErrorCodes)",
     "OffsetsForLeaderEpochRequestTest.testCurrentEpochValidation",
   ],
   ["a preferred election also balances", "PlaintextAdminIntegrationTest.testElectPreferredLeaders"],
   [
     "brokers share their data folders",
+    "CordonedLogDirsIntegrationTest.testDecommissionBroker",
     "AlterReplicaLogDirsRequestTest",
     "PlaintextAdminIntegrationTest.test(AlterReplicaLogDirs|LongTopicNames)",
   ],
   [
     "`__consumer_offsets` always exists, with six partitions",
+    "GetOffsetShellTest.test(NoFilterOptions|PartitionsArg)",
     "MetadataRequestTest.testAllTopicsRequest",
     "OffsetFetchRequestTest.testGroupErrors",
     "StreamsGroupHeartbeatRequestTest.testStreamsGroupHeartbeatIsInaccessibleWhenOffsetTopicNotExist",
@@ -94,11 +110,17 @@ const differences: Rule[] = [
   ],
   [
     "the only logger is `root`",
+    "ConfigCommandIntegrationTest.testBrokerLoggerConfigUpdate",
     "KRaftClusterTest.testSetLog4jConfigurations",
     "PlaintextAdminIntegrationTest.test(Describe|IncrementalAlter)ConfigsForLog4jLogLevels(CanResetLoggerToCurrentRoot)?",
   ],
   [
     "the wording of an error",
+    "AddPartitionsTest.testMissingPartitionsInCreate(Partitions|Topics)",
+    "ConfigCommandIntegrationTest.testAlterStreamsGroup(HeartbeatInterval|NumOfStandbyReplicas|SessionTimeout)",
+    "ConfigCommandIntegrationTest.testExitWithNonZeroStatusOnUpdatingUnallowedConfig",
+    "KStreamRepartitionIntegrationTest.shouldThrowAnExceptionWhenNumberOfPartitionsOf\\w+",
+    "ReassignPartitionsCommandTest.testDisallowReplicationFactorChange",
     "BootstrapControllersIntegrationTest.testUpdateFeatures",
     "ClientQuotasRequestTest.testAlterClientQuotas(BadIp|InvalidEntityCombination)",
     "ClientQuotasRequestTest.testDescribeClientQuotasInvalidFilterCombination",
@@ -118,6 +140,28 @@ const differences: Rule[] = [
   ["a fetch ends with a whole batch", "FetchRequestTest.testBrokerRespectsPartitionsOrderAndSizeLimits"],
   ["no zstd before Fetch version 10", "FetchRequestTest.testZStdCompressedTopic"],
   ["producer IDs do not begin at 0", "PlaintextAdminIntegrationTest.testListTransactions"],
+  [
+    "any broker can lead, so no partition stays offline",
+    "DescribeConsumerGroupTest.testDescribeConsumerGroupWithoutLeaders",
+    "LeaderElectionCommandTest.test(AllTopicPartition|PathToJsonFile|TopicPartition)",
+    "ResetConsumerGroupOffsetTest.testResetOffsetsWithPartitionNoneLeader",
+    "TopicCommandTest.testDescribe(UnavailablePartitions|UnderMinIsrPartitionsMixed)",
+    "DeleteTopicsRequestTest.testTopicDeletionClusterHasOfflinePartitions",
+  ],
+  [
+    "a reassignment copies nothing, and ends at once",
+    "ReassignPartitionsCommandTest.testCancellation\\w+",
+    "TopicCommandTest.testDescribeUnderReplicatedPartitionsWhenReassignmentIsInProgress",
+  ],
+  [
+    "the settings of TLS are read-only",
+    "ConfigCommandIntegrationTest.testDynamicBrokerConfigUpdateUsingKraft",
+    "ConfigCommandIntegrationTest.testUpdatePerBrokerConfigWithListenerNameInKRaftThenShouldSuccessful",
+  ],
+  [
+    "a share group's start offset is durable from its first fetch",
+    "ShareConsumerTest.testDescribeShareGroupOffsetsForEmptySharePartition",
+  ],
 ];
 
 /** Each of these was also run with a broker of Apache Kafka 4.4.0, and failed at the same check. */
