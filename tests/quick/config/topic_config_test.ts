@@ -29,9 +29,10 @@ Deno.test("A topic's retention.ms falls back to ms, then minutes, then hours of 
   assert.equal(brokerDefault("retention.ms", BrokerConfig.of()), 604800000);
 });
 
-Deno.test("log.retention.hours or log.retention.minutes of -1 gives a retention.ms of -1", () => {
-  assert.equal(brokerDefault("retention.ms", BrokerConfig.of({ "log.retention.hours": -1 })), -1);
-  assert.equal(brokerDefault("retention.ms", BrokerConfig.of({ "log.retention.minutes": -1 })), -1);
+Deno.test("A negative retention of the broker gives a retention.ms of -1, in any unit", () => {
+  for (const name of ["log.retention.hours", "log.retention.minutes", "log.retention.ms"]) {
+    for (const value of [-1, -2]) assert.equal(brokerDefault("retention.ms", BrokerConfig.of({ [name]: value })), -1);
+  }
 });
 
 Deno.test("A topic's override takes precedence over the broker's setting", () => {

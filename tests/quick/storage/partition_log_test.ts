@@ -14,7 +14,18 @@ import { createResources } from "../../../lib/storage/log/resources.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { openBelow } from "../../support/processes/open_descriptors.ts";
 import { needsLinux } from "../../support/processes/programs.ts";
-import { append, batchOf, batchOfBytes, consume, failing, offsetsOf, produce, read, storageTest } from "./support.ts";
+import {
+  append,
+  batchOf,
+  batchOfBytes,
+  consume,
+  endMarker,
+  failing,
+  offsetsOf,
+  produce,
+  read,
+  storageTest,
+} from "./support.ts";
 
 storageTest("A log assigns offsets and epoch itself, whatever the producer wrote", async (bench) => {
   const log = await bench.takeOver(3);
@@ -172,6 +183,12 @@ storageTest("A batch larger than the segment size is rejected", async (bench) =>
   const outcome = log.append(batchOfBytes(500), 0);
   assert.equal(outcome.kind === "refused" && outcome.errorCode, ErrorCode.RECORD_LIST_TOO_LARGE);
   assert.equal(log.logEndOffset, 0);
+  await log.relinquish();
+});
+
+storageTest("A transaction marker is appended even if it is larger than the segment size", async (bench) => {
+  const log = await bench.takeOver(1, { segmentBytes: 14 });
+  assert.equal(log.append(endMarker(1, "commit"), 0).kind, "appended");
   await log.relinquish();
 });
 

@@ -1,6 +1,6 @@
 /**
- * Why tests of Apache Kafka fail with kaas, where the adapter cannot see that by itself. These tests still run, so a
- * test that begins to pass is counted.
+ * Why tests of Apache Kafka fail with kaas, where the adapter cannot see that by itself. These tests still run, and
+ * are excused wherever they fail.
  */
 
 import type { Outcome, Result } from "./results.ts";
@@ -48,7 +48,6 @@ const missingFeatures: Rule[] = [
     "PlaintextAdminIntegrationTest.testDeleteTopicsWithIds",
     "WriteTxnMarkersRequestTest",
   ],
-  ["connection limits for each listener", "DynamicConnectionQuotaTest"],
   ["`__share_group_state`", "ShareConsumerTest.testSharePartitionLagOn(Group|Share)CoordinatorMovement"],
 ];
 
@@ -68,6 +67,11 @@ const differences: Rule[] = [
   ],
   [
     "each feature has one level",
+    "ConsumerIntegrationTest.testAsyncConsumerWithConsumerProtocolDisabled",
+    "FeatureCommandTest.test(DescribeWithKRaft|DescribeWithUnstableFeatureVersions|DowngradeMetadataVersionWithKRaft)",
+    "FeatureCommandTest.test(DowngradeWithReleaseVersion|UpgradeMetadataVersionWithKraft|UpgradeWithReleaseVersion)",
+    "MetadataVersionIntegrationTest.test(BasicMetadataVersionUpgrade|UpgradeSameVersion)",
+    "TransactionsExpirationTest.testTransactionAfterProducerIdExpiresWithTV1",
     "CordonedLogDirsIntegrationTest.testFeatureNotEnabled(StaticConfig)?",
     "DeleteStreamsGroupTest.testDeleteAllGroupsAfterVersionDowngrade",
     "KRaftClusterTest.testUpdateMetadataVersion",
@@ -79,6 +83,7 @@ const differences: Rule[] = [
   ],
   [
     "the list of APIs or settings",
+    "BrokerApiVersionsCommandTest.testBrokerApiVersionsCommandOutput",
     "ApiVersionsRequestTest.testApiVersionsRequest(IncludesUnreleasedApis|ValidationV0)?",
     "PlaintextAdminIntegrationTest.testDescribeAndAlterConfigs",
     "SaslApiVersionsRequestTest.testApiVersionsRequest(BeforeSaslHandshakeRequest|WithUnsupportedVersion)",
@@ -119,7 +124,7 @@ const differences: Rule[] = [
     "AddPartitionsTest.testMissingPartitionsInCreate(Partitions|Topics)",
     "ConfigCommandIntegrationTest.testAlterStreamsGroup(HeartbeatInterval|NumOfStandbyReplicas|SessionTimeout)",
     "ConfigCommandIntegrationTest.testExitWithNonZeroStatusOnUpdatingUnallowedConfig",
-    "KStreamRepartitionIntegrationTest.shouldThrowAnExceptionWhenNumberOfPartitionsOf\\w+",
+    "KStreamRepartitionIntegrationTest.shouldThrowAnExceptionWhenNumberOfPartitionsOf\\w+#[24]",
     "ReassignPartitionsCommandTest.testDisallowReplicationFactorChange",
     "BootstrapControllersIntegrationTest.testUpdateFeatures",
     "ClientQuotasRequestTest.testAlterClientQuotas(BadIp|InvalidEntityCombination)",
@@ -129,9 +134,9 @@ const differences: Rule[] = [
     "new subscriptions and topics are assigned at once",
     "AuthorizerIntegrationTest.testConsumerGroupHeartbeatWithRegex(WithDifferentMemberAcls)?",
     "ConsumerGroupHeartbeatRequestTest.testConsumerGroupHeartbeatWithRegularExpression",
-    "ShareGroupHeartbeatRequestTest.test(GroupCoordinatorChange|MemberLeavingAndRejoining)",
+    "ShareGroupHeartbeatRequestTest\\$\\w+.test(GroupCoordinatorChange|MemberLeavingAndRejoining)",
     "ShareGroupHeartbeatRequestTest.testPartitionAssignmentWithChangingTopics",
-    "ShareGroupHeartbeatRequestTest.testShareGroupHeartbeat(IsAccessibleWhenShareGroupIsEnabled|WithMultipleMembers)",
+    "ShareGroupHeartbeatRequestTest\\$\\w+.testShareGroupHeartbeat(IsAccessibleWhenShareGroupIsEnabled|WithMultipleMembers)",
   ],
   [
     "members are in the order of joining",
@@ -174,19 +179,26 @@ const rules: Partial<Record<Outcome, readonly Rule[]>> = {
   "skipped": changedIn44,
 };
 
-/** Gives a failed test the outcome and the reason that this file has for it, if any. */
+/**
+ * Gives a listed test the outcome and the reason that this file has for it. A listed test that passes has failed, so
+ * that its entry is removed and cannot excuse a later fault. But a test of Kafka's internals can pass without kaas.
+ */
 export function withKnownReason(result: Result): Result {
-  if (result.outcome !== "failed") return result;
-  for (const [outcome, ofOutcome] of Object.entries(rules)) {
-    for (const [reason, ...tests] of ofOutcome) {
-      if (tests.some((pattern) => matches(pattern, result.test))) {
-        return { ...result, outcome: outcome as Outcome, reason };
-      }
-    }
+  const { test } = result;
+  for (const [outcome, ofOutcome] of Object.entries(rules) as [Outcome, Rule[]][]) {
+    const rule = ofOutcome.find(([, ...patterns]) => patterns.some((pattern) => matches(pattern, test)));
+    if (rule === undefined) continue;
+    if (result.outcome === "failed" || outcome === "internals") return { test, outcome, reason: rule[0] };
+    if (result.outcome.startsWith("passed")) return { test, outcome: "failed", reason: "it passes, but is listed" };
   }
   return result;
 }
 
-function matches(pattern: string, test: string): boolean {
-  return new RegExp(`/(${pattern})([.#]|$)`).test(test.replace(/\$\w+/, ""));
+/** The patterns of all rules. */
+export const listedPatterns = Object.values(rules).flat().flatMap(([, ...patterns]) => patterns);
+
+/** A pattern for a class also matches the classes that are nested in it. */
+export function matches(pattern: string, test: string): boolean {
+  const names = [test, test.replace(/\$\w+/, "")];
+  return names.some((name) => new RegExp(`/(${pattern})([.#]|$)`).test(name));
 }

@@ -7,7 +7,6 @@ import { installedFolder } from "../../../support/clients/toolchain.ts";
 import { brokerIsKaas, kaasCommand } from "../../../support/processes/broker_process.ts";
 import { temporaryFolder } from "../../../support/volumes/temporary_folder.ts";
 import { chosenCases } from "../../cases.ts";
-import { withKnownReason } from "./not_applicable.ts";
 import { readResults, type Result, writeResults } from "./results.ts";
 import { type Part, TestJvm } from "./test_jvm.ts";
 
@@ -24,7 +23,7 @@ const JVMS = Number(Deno.env.get("KAAS_TEST_JVMS") ?? 2 * Math.min(navigator.har
 export async function runApacheKafkaTests(t: Deno.TestContext, pattern: RegExp): Promise<void> {
   using folder = temporaryFolder();
   const resultsFile = Deno.env.get("KAAS_TEST_RESULTS") ?? `${folder.path}/results.tsv`;
-  let results = readResults(resultsFile).map(withKnownReason);
+  let results = readResults(resultsFile);
   const chosen = chosenCases(catalog()).map(([, part]) => part).filter(({ name }) => pattern.test(name));
   assert.ok(chosen.length > 0, "no test of Apache Kafka has such a name");
   const remaining = chosen.filter((part) => !isFinished(part, results));
@@ -36,7 +35,7 @@ export async function runApacheKafkaTests(t: Deno.TestContext, pattern: RegExp):
   const options = { installed: installed!, kaasCommand: brokerIsKaas ? await bundledCommand(folder.path) : null };
   const runPart = async (jvm: TestJvm, part: Part) => {
     const logFolder = `${logs.path}/${part.name.replace("/", "-")}`;
-    const ofPart = (await jvm.run(part, logFolder)).map(withKnownReason);
+    const ofPart = await jvm.run(part, logFolder);
     results = [...results.filter((result) => !belongsTo(part, result)), ...ofPart];
     writeResults(resultsFile, results);
     for (const result of ofPart) await report(t, result);

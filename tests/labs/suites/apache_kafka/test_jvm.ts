@@ -3,6 +3,7 @@
 import { createInterface } from "node:readline";
 import { Readable } from "node:stream";
 import { type Temporary, temporaryFolder } from "../../../support/volumes/temporary_folder.ts";
+import { withKnownReason } from "./not_applicable.ts";
 import type { Outcome, Result } from "./results.ts";
 
 /** Tests that run together: a method with all its parameters, or a class whose methods share a cluster. */
@@ -26,6 +27,9 @@ const DEFAULT_LIMIT = "5m";
 /** Ends a test that ignores JUnit's interrupt. Most of Kafka's own limits are 10 minutes or less. */
 const SILENCE_LIMIT_MS = 11 * 60_000;
 
+/** These tests collect metrics in a static field, and count those of earlier tests in the same JVM too. */
+const LEAVES_STATE = /^mirrormaker\/.*testConnectorMetrics/;
+
 export class TestJvm implements AsyncDisposable {
   #isUsable = true;
   readonly #folder: Temporary = temporaryFolder();
@@ -48,7 +52,7 @@ export class TestJvm implements AsyncDisposable {
     this.#lines = createInterface(Readable.from(this.#process.stdout))[Symbol.asyncIterator]();
   }
 
-  /** False once the JVM has exited, or is about to. */
+  /** False once the JVM has exited, or is unfit for further tests. */
   get isUsable(): boolean {
     return this.#isUsable;
   }
@@ -60,11 +64,13 @@ export class TestJvm implements AsyncDisposable {
     const results: Result[] = [];
     while (true) {
       const line = await this.#nextLine();
-      this.#isUsable = line !== undefined && line !== "done, exiting";
+      this.#isUsable = line !== undefined && line !== "done, exiting" && !LEAVES_STATE.test(part.name);
       if (line === undefined) return [...results, failure(part, "the JVM hung or died")];
       if (line.startsWith("done")) return results.length > 0 ? results : [failure(part, "JUnit found no test")];
       const [method, outcome, reason] = line.split("\t");
-      results.push({ test: method === "" ? part.name : `${className}.${method}`, outcome: outcome as Outcome, reason });
+      const test = method === "" ? part.name : `${className}.${method}`;
+      if (outcome === "broker failed") results.push({ test, outcome: "failed", reason });
+      else results.push(withKnownReason({ test, outcome: outcome as Outcome, reason }));
     }
   }
 

@@ -131,17 +131,20 @@ final class Broker {
         builder.environment().put("KAAS_PARENT_PID", String.valueOf(ProcessHandle.current().pid()));
         var process = builder.start();
         Cluster.await("the start of broker " + id, () -> !process.isAlive() || read(log).contains("broker started"));
-        if (!process.isAlive()) throw new IllegalStateException("kaas did not start: " + read(log));
-        return process;
+        if (process.isAlive()) return process;
+        RunningTest.noteBrokerFailure("broker " + id + " did not start: " + read(log));
+        throw new IllegalStateException("broker " + id + " did not start");
     }
 
     private void end(boolean forcibly) {
         var ending = running;
         if (ending == null) return;
         running = null;
+        boolean wasAlive = ending.process.isAlive();
         if (forcibly) ending.process.destroyForcibly();
         else ending.process.destroy();
-        ending.process.onExit().join();
+        int code = ending.process.onExit().join().exitValue();
+        if (!wasAlive || (!forcibly && code != 0)) RunningTest.noteBrokerFailure("broker " + id + " exited with " + code);
         ending.proxies.forEach(LoginProxy::close);
     }
 

@@ -1,5 +1,6 @@
 package kaas.adapter;
 
+import java.util.Optional;
 import java.util.concurrent.atomic.AtomicReference;
 
 /** What the adapter has noticed about the running test. An exception would not do, because tests may swallow it. */
@@ -9,6 +10,7 @@ final class RunningTest {
 
     private static final AtomicReference<Outcome> EXCUSE = new AtomicReference<>();
     private static final AtomicReference<String> SKIPPED_CHECK = new AtomicReference<>();
+    private static final AtomicReference<String> BROKER_FAILURE = new AtomicReference<>();
     private static volatile boolean hadBroker;
 
     static void begin() {
@@ -17,7 +19,7 @@ final class RunningTest {
         hadBroker = Cluster.hasRunningBroker();
     }
 
-    /** If the test fails from now on, that says nothing about kaas. The first excuse counts. */
+    /** The test's result says nothing about kaas. The first excuse counts. */
     static void excuse(String kind, String reason) {
         EXCUSE.compareAndSet(null, new Outcome(kind, reason));
     }
@@ -30,7 +32,18 @@ final class RunningTest {
         hadBroker = true;
     }
 
+    /** A broker has not started, or has exited by itself. Nothing excuses that. */
+    static void noteBrokerFailure(String what) {
+        BROKER_FAILURE.compareAndSet(null, what);
+    }
+
+    /** Returns a failure of a broker once. It can also come between the tests of a class. */
+    static Optional<Outcome> takeBrokerFailure() {
+        return Optional.ofNullable(BROKER_FAILURE.getAndSet(null)).map(what -> new Outcome("broker failed", what));
+    }
+
     static Outcome passed() {
+        if (EXCUSE.get() != null) return EXCUSE.get();
         if (!hadBroker && !Replacements.WITH_KAFKA) return new Outcome("internals", "starts no broker");
         if (SKIPPED_CHECK.get() != null) return new Outcome("passed in part", SKIPPED_CHECK.get());
         return new Outcome("passed", "");

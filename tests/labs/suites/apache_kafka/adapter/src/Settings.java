@@ -38,6 +38,9 @@ final class Settings {
         listeners = new Listeners(config, values);
         for (String name : values.stringPropertyNames()) {
             if (name.matches(NAMES_CLASSES) && !isBuiltIn(values.getProperty(name))) throw plugIn(name);
+            if (name.matches("listener\\.name\\.\\w+\\.max\\.connection.*")) {
+                throw NotApplicable.missingFeature("connection limits for each listener");
+            }
         }
     }
 

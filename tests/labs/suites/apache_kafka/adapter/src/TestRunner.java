@@ -82,6 +82,11 @@ public final class TestRunner implements TestExecutionListener {
         // JUnit ends a test at its time limit with an interrupt, which must not reach the next test.
         Thread.interrupted();
         result.getThrowable().ifPresent(Throwable::printStackTrace);
+        var brokerFailure = RunningTest.takeBrokerFailure();
+        if (brokerFailure.isPresent()) {
+            report(test, brokerFailure.get());
+            return;
+        }
         switch (result.getStatus()) {
             case FAILED -> report(test, RunningTest.failed(describe(result.getThrowable().orElseThrow())));
             case ABORTED -> report(test, new RunningTest.Outcome("skipped", "it skips itself"));
