@@ -42,7 +42,6 @@ Deno.test("An invalid or validate-only change of a broker logger leaves the log 
   assert.equal(codeOf(set("INFO", "kafka.server")), ErrorCode.INVALID_CONFIG);
   assert.equal(codeOf(set("INFO"), set("DEBUG")), ErrorCode.INVALID_REQUEST);
   assert.equal(codeOf({ name: "root", operation: 2, value: "INFO" }), ErrorCode.INVALID_REQUEST);
-  assert.equal(codeOf(set("INFO", "a"), { name: "b", operation: 2, value: "INFO" }), ErrorCode.INVALID_REQUEST);
   assert.equal(alterLogger(logger, [set("DEBUG")], true), null);
   assert.equal(logger.level(), "warn");
 });

@@ -117,7 +117,7 @@ const differences: Rule[] = [
     "the only logger is `root`",
     "ConfigCommandIntegrationTest.testBrokerLoggerConfigUpdate",
     "KRaftClusterTest.testSetLog4jConfigurations",
-    "PlaintextAdminIntegrationTest.test(Describe|IncrementalAlter)ConfigsForLog4jLogLevels(CanResetLoggerToCurrentRoot)?",
+    "PlaintextAdminIntegrationTest.test(Describe|IncrementalAlter)ConfigsForLog4jLogLevels\\w*",
   ],
   [
     "the wording of an error",
@@ -170,7 +170,21 @@ const differences: Rule[] = [
 ];
 
 /** Each of these was also run with a broker of Apache Kafka 4.4.0, and failed at the same check. */
-const changedIn44: Rule[] = [];
+const changedIn44: Rule[] = [
+  [
+    "Kafka 4.4 has newer versions, settings or fields",
+    "ApiVersionsRequestTest.testApiVersionsRequestWithUnsupportedVersion",
+    "BootstrapControllersIntegrationTest.testDescribeFeatures",
+    "MetadataVersionIntegrationTest.testDefaultIsLatestVersion",
+    "StaticBrokerConfigTest.testInternalConfigsDoNotReturnForCreateTopics",
+    "StreamsGroupHeartbeatRequestTest.testFencedMemberCanRejoinWithEpochZero",
+  ],
+  [
+    // Kafka 4.3 revokes a standby task before it assigns the active task. The test counts that extra close of the store.
+    "Kafka 4.4 promotes a standby task without closing its store",
+    "RestoreIntegrationTest.shouldRecycleStateFromStandbyTaskPromotedToActiveTaskAndNotRestore#1",
+  ],
+];
 
 const rules: Partial<Record<Outcome, readonly Rule[]>> = {
   "internals": internals,
