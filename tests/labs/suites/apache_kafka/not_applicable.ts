@@ -109,6 +109,8 @@ const differences: Rule[] = [
     "`__consumer_offsets` always exists, with six partitions",
     "GetOffsetShellTest.test(NoFilterOptions|PartitionsArg)",
     "MetadataRequestTest.testAllTopicsRequest",
+    // Kafka needs longer to create that topic than the client needs to learn of the test's auto-created topic.
+    "PlaintextConsumerTest.testAsyncConsumerCloseLeavesGroupOnInterrupt",
     "OffsetFetchRequestTest.testGroupErrors",
     "StreamsGroupHeartbeatRequestTest.testStreamsGroupHeartbeatIsInaccessibleWhenOffsetTopicNotExist",
     "\\w+ConsumerTest.test\\w*CoordinatorFailover",
