@@ -11,9 +11,9 @@ const ESSENTIALS = [
   "core/JoinGroupRequestTest",
   "core/MetadataRequestTest.testReplicaDownResponse",
   "core/SaslScramSslEndToEndAuthorizationTest.testProduceConsumeWithWildcardAcls",
-  "core/TransactionsTest.test(BasicTransactions|FencingOnCommit)",
+  "core/TransactionsTest.test(ReadCommittedConsumerShouldNotSeeUndecidedData|FencingOnCommit)",
   "tools/TopicCommandTest.testCreateWithInternalConfig",
-  "streams/InternalTopicIntegrationTest",
+  "streams/RegexSourceIntegrationTest",
   "connect/ExampleConnectIntegrationTest.testSinkConnector",
   "mirrormaker/DedicatedMirrorIntegrationTest.testSingleNodeCluster",
 ];

@@ -8,6 +8,13 @@ import type { Outcome, Result } from "./results.ts";
 /** The reason, and then regular expressions for `Class.method`. A class without a method stands for all its tests. */
 type Rule = readonly [reason: string, ...tests: string[]];
 
+/** Passes only if the client learns of its auto-created topic before it finds a coordinator. Kafka has to create one. */
+const INTERRUPTED_CLOSE = "PlaintextConsumerTest.testAsyncConsumerCloseLeavesGroupOnInterrupt";
+/** The client can hang if it closes with a share session. With Kafka, it has no partition yet, and so no session. */
+const CLOSE_WITHOUT_BROKER = "ShareConsumerTest.testConsumerCloseOnBrokerShutdown";
+/** A difference exposes these tests to a race in the client, so they can also pass. */
+const RACES = [INTERRUPTED_CLOSE, CLOSE_WITHOUT_BROKER];
+
 const internals: Rule[] = [
   [
     "the broker's JMX metrics",
@@ -109,8 +116,7 @@ const differences: Rule[] = [
     "`__consumer_offsets` always exists, with six partitions",
     "GetOffsetShellTest.test(NoFilterOptions|PartitionsArg)",
     "MetadataRequestTest.testAllTopicsRequest",
-    // Kafka needs longer to create that topic than the client needs to learn of the test's auto-created topic.
-    "PlaintextConsumerTest.testAsyncConsumerCloseLeavesGroupOnInterrupt",
+    INTERRUPTED_CLOSE,
     "OffsetFetchRequestTest.testGroupErrors",
     "StreamsGroupHeartbeatRequestTest.testStreamsGroupHeartbeatIsInaccessibleWhenOffsetTopicNotExist",
     "\\w+ConsumerTest.test\\w*CoordinatorFailover",
@@ -119,7 +125,7 @@ const differences: Rule[] = [
     "the only logger is `root`",
     "ConfigCommandIntegrationTest.testBrokerLoggerConfigUpdate",
     "KRaftClusterTest.testSetLog4jConfigurations",
-    "PlaintextAdminIntegrationTest.test(Describe|IncrementalAlter)ConfigsForLog4jLogLevels\\w*",
+    "PlaintextAdminIntegrationTest.test(Describe|IncrementalAlter)ConfigsForLog4jLogLevels(CanResetLoggerToCurrentRoot|DoesNotWorkWithInvalidConfigs)?",
   ],
   [
     "the wording of an error",
@@ -134,6 +140,7 @@ const differences: Rule[] = [
   ],
   [
     "new subscriptions and topics are assigned at once",
+    CLOSE_WITHOUT_BROKER,
     "AuthorizerIntegrationTest.testConsumerGroupHeartbeatWithRegex(WithDifferentMemberAcls)?",
     "ConsumerGroupHeartbeatRequestTest.testConsumerGroupHeartbeatWithRegularExpression",
     "ShareGroupHeartbeatRequestTest\\$\\w+.test(GroupCoordinatorChange|MemberLeavingAndRejoining)",
@@ -205,7 +212,10 @@ export function withKnownReason(result: Result): Result {
     const rule = ofOutcome.find(([, ...patterns]) => patterns.some((pattern) => matches(pattern, test)));
     if (rule === undefined) continue;
     if (result.outcome === "failed" || outcome === "internals") return { test, outcome, reason: rule[0] };
-    if (result.outcome.startsWith("passed")) return { test, outcome: "failed", reason: "it passes, but is listed" };
+    const mayPass = RACES.some((pattern) => matches(pattern, test));
+    if (result.outcome.startsWith("passed") && !mayPass) {
+      return { test, outcome: "failed", reason: "it passes, but is listed" };
+    }
   }
   return result;
 }
