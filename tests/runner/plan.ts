@@ -9,7 +9,7 @@ export type Tier = "quick" | "ci" | "full" | "release" | "soak";
 /** The labs that are part of `full`. */
 const ESSENTIAL_LABS = ["tests/labs/nfs/essentials_test.ts", "tests/labs/suites/apache_kafka/essentials_test.ts"];
 
-/** Takes hours, so it runs only if it is named. */
+/** Takes over an hour, so it runs only if it is named. */
 export const ALL_OF_APACHE_KAFKA = "tests/labs/suites/apache_kafka/all_test.ts";
 
 /** Quick files that are long, use hooks such as `beforeAll`, or measure or change their whole process. */

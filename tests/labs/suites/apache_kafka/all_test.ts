@@ -1,4 +1,4 @@
-/** All of Apache Kafka's integration tests. They take hours, so they run only when this file is named. */
+/** All of Apache Kafka's integration tests. They take over an hour, so they run only when this file is named. */
 
 import { installed, runApacheKafkaTests } from "./run.ts";
 

@@ -4,14 +4,17 @@ import { installed, runApacheKafkaTests } from "./run.ts";
 
 const ESSENTIALS = [
   "clients/PlaintextConsumerTest.test(Classic|Async)ConsumerSimpleConsumption",
+  "clients/PlaintextConsumerCommitTest",
   "clients/AdminFenceProducersTest",
   "clients/ShareConsumerTest.testExplicitAcknowledgementCommitAsync",
   "core/AuthorizerIntegrationTest.testCommitWithTopicAndGroupRead",
+  "core/ConsumerGroupHeartbeatRequestTest",
   "core/CreateTopicsRequestTest",
   "core/JoinGroupRequestTest",
   "core/MetadataRequestTest.testReplicaDownResponse",
   "core/SaslScramSslEndToEndAuthorizationTest.testProduceConsumeWithWildcardAcls",
   "core/TransactionsTest.test(ReadCommittedConsumerShouldNotSeeUndecidedData|FencingOnCommit)",
+  "tools/ListConsumerGroupTest",
   "tools/TopicCommandTest.testCreateWithInternalConfig",
   "streams/RegexSourceIntegrationTest",
   "connect/ExampleConnectIntegrationTest.testSinkConnector",

@@ -178,7 +178,7 @@ const differences: Rule[] = [
   ],
 ];
 
-/** Each of these was also run with a broker of Apache Kafka 4.4.0, and failed at the same check. */
+/** These tests of Kafka 4.3 also ran with brokers of Apache Kafka 4.4.0, and failed at the same check. */
 const changedIn44: Rule[] = [
   [
     "Kafka 4.4 has newer versions, settings or fields",

@@ -16,7 +16,7 @@ export type Outcome =
   | "missing feature"
   /** The test meets a difference that docs/reference/compatibility.md describes. */
   | "difference"
-  /** The test does not pass with Apache Kafka 4.4 either, or Kafka's own build skips it. */
+  /** Kafka has disabled the test, or it fails with a broker of Kafka 4.4 too. */
   | "skipped"
   | "failed";
 

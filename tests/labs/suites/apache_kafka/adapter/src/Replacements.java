@@ -200,7 +200,7 @@ public final class Replacements {
     private static void skipChecks() {
         String shareTest = "org.apache.kafka.clients.consumer.ShareConsumerTest";
         replace(shareTest, "verifyShareGroupStateTopicRecordsProduced",
-            call -> perform(() -> RunningTest.skipCheck("the records in __share_group_state")));
+            call -> perform(() -> RunningTest.skipCheck("the records in `__share_group_state`")));
         Replacement skipMetrics = call -> perform(() -> RunningTest.skipCheck("the broker's JMX metrics"));
         replace(shareTest, "verifyYammerMetricCount", skipMetrics);
         replace("kafka.api.EndToEndAuthorizationTest", "confirmReauthenticationMetrics", skipMetrics);
