@@ -10,7 +10,7 @@ import {
   WireBroker,
   withWireBroker,
 } from "../../support/brokers/wire_broker.ts";
-import { servedApis } from "../../support/clients/loose_client.ts";
+import { type Loose, servedApis } from "../../support/clients/loose_client.ts";
 
 const versions = Array.from({ length: fetchRequest.maxVersion + 1 }, (_, version) => version);
 /** Longer than any test may take: who waits this long waits for ever. */
@@ -129,7 +129,8 @@ Deno.test("Requests that are pipelined after a delayed Fetch see the records tha
     await broker.listOffset("t", -1);
     await broker.append("t", batchOf(["a"]));
     await client.receive(fetchResponse, 12);
-    const [answer] = (await client.receive(response, request.maxVersion)).body.topics[0].partitions;
+    const body: Loose = (await client.receive(response, request.maxVersion)).body;
+    const [answer] = body.topics[0].partitions;
     assert.equal(answer.offset ?? answer.endOffset ?? answer.lowWatermark, ++endOffset, api);
   }
 });

@@ -217,7 +217,7 @@ function fetchOffsets(
       return { topics: all, errorCode };
     });
   }
-  const found: Response["groups"][number]["topics"] = [];
+  const found: { name: string; topicId: string; partitions: ReturnType<typeof resultOf>[] }[] = [];
   const refused: typeof found = [];
   for (const { name, topicId, partitionIndexes } of wanted) {
     const topic = hasIds ? topics.readable.getById(topicId)?.name : name;
