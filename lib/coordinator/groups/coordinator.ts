@@ -230,10 +230,6 @@ export class GroupCoordinator {
     if (entry === undefined) return ErrorCode.UNKNOWN_MEMBER_ID;
     return this.#registry.run(entry, (nowMs) => {
       const { group } = entry;
-      // A target may have waited for the assignment interval, and the other members may all be away.
-      if (group.type === "consumer" && group.classicCount < group.members.size) {
-        group.refreshTarget(this.#options.settings(groupId).consumer, nowMs);
-      }
       const members = group.type === "consumer" ? group.classicMembers : group.type === "classic" ? group : null;
       return members?.heartbeat(memberId, instanceId, generationId, nowMs) ?? ErrorCode.UNKNOWN_MEMBER_ID;
     });

@@ -166,15 +166,6 @@ test("A Connect group is not upgraded, and a consumer group rejects members that
   assert.equal((await joined("consumer", new Uint8Array(1))).reply.errorCode, INCONSISTENT_GROUP_PROTOCOL);
 });
 
-test("A classic member gets its delayed assignment while the only other member is static and away", async (world) => {
-  world.settings = { ...world.settings, consumer: { ...world.settings.consumer, assignmentIntervalMs: 1000 } };
-  await join(world, "a", { instanceId: "i" });
-  await beat(world, "g", { memberId: "a", memberEpoch: -2, instanceId: "i" });
-  const member = membershipOf(await enter(world, []));
-  await world.pass(1000);
-  assert.equal(world.beat("g", member), ErrorCode.REBALANCE_IN_PROGRESS);
-});
-
 test("A consumer group gives a classic member its ID before it reads the member's subscription", async (world) => {
   await join(world, "a");
   const { reply } = await world.join("g", { protocols: { range: new Uint8Array(0) }, needsKnownId: true });
