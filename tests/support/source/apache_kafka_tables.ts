@@ -18,7 +18,7 @@ const outcomes: Record<Outcome, string> = {
   "internals": "Reaches into Kafka's broker",
   "missing feature": "Needs a [missing feature](limits.md#missing-features)",
   "difference": "Meets a [difference](#differences-from-kafka)",
-  "skipped": "Disabled by Kafka, or fails with Kafka 4.4 too",
+  "skipped": "Skipped, or fails with Kafka 4.4 too",
   "failed": "Failed",
 };
 

@@ -16,7 +16,7 @@ export type Outcome =
   | "missing feature"
   /** The test meets a difference that docs/reference/compatibility.md describes. */
   | "difference"
-  /** Kafka has disabled the test, or it fails with a broker of Kafka 4.4 too. */
+  /** Kafka or the adapter skips the test, or it fails with a broker of Kafka 4.4 too. */
   | "skipped"
   | "failed";
 

@@ -26,7 +26,7 @@ import org.apache.kafka.metadata.storage.Formatter;
 import org.junit.platform.engine.FilterResult;
 import scala.Option;
 
-/** Every method of Kafka that the adapter replaces, and what runs in its place. No test method is among them. */
+/** Every method of Kafka that the adapter replaces, and what runs in its place. */
 public final class Replacements {
     /** Whether Kafka's own brokers stay in place, to see whether a test also fails with them. */
     static final boolean WITH_KAFKA = Boolean.getBoolean("kaas.withKafka");
@@ -84,6 +84,9 @@ public final class Replacements {
         replace("kafka.api.SaslSetup", "initializeKerberos", call -> {
             throw NotApplicable.missingFeature("Kerberos");
         });
+        // This test of the client connects to a private address, which may be that of another machine.
+        replace("kafka.api.PlaintextAdminIntegrationTest", "testAdminClientHandlingBadIPWithoutTimeout",
+            call -> perform(() -> RunningTest.excuse("skipped", "it connects to an address outside the machine")));
         // By default, each worker of Connect also scans all classes, and takes many seconds to find the same plug-ins.
         replace("org.apache.kafka.connect.runtime.WorkerConfig", "pluginDiscovery",
             call -> PluginDiscoveryMode.SERVICE_LOAD);
