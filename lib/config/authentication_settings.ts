@@ -76,7 +76,8 @@ const listenerSettings = named({
   "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms": long(
     10000,
     null,
-    "Minimum interval between reads of the issuer's keys after a failure, or for tokens with an unknown key.",
+    "Minimum interval between reads of the issuer's keys after a failure, or for tokens with an unknown key. " +
+      "Values below 100 count as 100.",
   ),
   "sasl.oauthbearer.jwks.endpoint.url": optionalString(
     matching(/^(https?|file):\//, "an https:, http: or file: URL"),

@@ -197,3 +197,11 @@ Deno.test("The console does not start its thread while descriptors are short", a
   limit(1024);
   await until(async () => (await broker.call("topics")).status === 200, "the console");
 });
+
+Deno.test("The console's retention of a topic has the segment size in effect", async () => {
+  await using broker = await startServed();
+  await broker.admin("topics create usual --config segment.bytes=5000000");
+  await broker.admin("topics create tiny --config segment.bytes=5000000 --config internal.segment.bytes=2000");
+  const segmentBytesOf = async (topic: string) => (await broker.call("topic", { topic })).body.retention.segmentBytes;
+  assert.deepEqual([await segmentBytesOf("usual"), await segmentBytesOf("tiny")], [5_000_000, 2000]);
+});

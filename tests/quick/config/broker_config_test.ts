@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { BrokerConfig } from "../../../lib/config/broker_config.ts";
+import { describeGroupConfig, describeValues } from "../../../lib/config/description.ts";
 
 Deno.test("BrokerConfig.parse() returns every problem, each naming its setting", () => {
   const outcome = BrokerConfig.parse([["num.partitions", "0"], ["no.such.thing", "1"], ["log.retention.ms", "5"]]);
@@ -56,4 +57,12 @@ Deno.test("BrokerConfig.onChange reports the changed settings, and does not fire
   config.replaceAltered("dynamic-default", new Map([["max.connections", 5]]));
   config.replaceAltered("dynamic-default", new Map());
   assert.deepEqual(heard, [["max.connections"], ["max.connections"]]);
+});
+
+Deno.test("A group's unlisted setting is described only while the broker sets it", () => {
+  const name = "streams.acceptable.recovery.lag";
+  const valueWith = (broker: BrokerConfig) =>
+    describeGroupConfig("g", broker, describeValues).find((config) => config.name === name)?.value;
+  assert.equal(valueWith(BrokerConfig.of()), undefined);
+  assert.equal(valueWith(BrokerConfig.of({ [`group.${name}`]: 5 })), "5");
 });

@@ -5,7 +5,7 @@ import { cpSync, mkdirSync, readdirSync, renameSync, writeFileSync } from "node:
 import { dirname } from "node:path";
 import { findAllStubs } from "../../../lib/backup/volume_stubs.ts";
 import { silentLogger } from "../../../lib/base/observability/logger.ts";
-import { getOrCreateTopic } from "../../../lib/broker/handlers/shared/topic_creation.ts";
+import { createDefaultTopic } from "../../../lib/broker/handlers/shared/topic_creation.ts";
 import { dataFoldersOf } from "../../../lib/config/data_folder_settings.ts";
 import { DiskError } from "../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
@@ -64,7 +64,7 @@ Deno.test("The removal of kaas's entries can be repeated after a failure at any 
 
 Deno.test("A copy of a topic's folder is not served, and does not take the topic's id", () =>
   withAdminBroker(async (broker, restart) => {
-    await getOrCreateTopic(broker, "t");
+    await createDefaultTopic(broker, "t");
     const { topicId } = broker.topics.get("t")!;
     const [folder] = dataFoldersOf(broker.config);
     cpSync(`${folder}/t`, `${folder}/t.bak`, { recursive: true });

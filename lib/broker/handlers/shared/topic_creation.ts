@@ -51,20 +51,13 @@ export async function createMissingTopics(
   );
 }
 
-/** Returns the topic, creating it with the broker's defaults if it does not exist. */
-export async function getOrCreateTopic(
+/** Creates a topic with the broker's defaults, as {@link createTopic} does. */
+export function createDefaultTopic(
   broker: Pick<Broker, "cluster" | "config" | "topics">,
   name: string,
-  quota: MutationQuota = unlimited,
-  creator?: Access,
+  quota?: MutationQuota,
 ): Promise<Topic | Refusal> {
-  const spec = { name, numPartitions: -1, replicationFactor: -1, assignments: [], configs: [] };
-  const created = await createTopic(broker, spec, quota);
-  if (!isRefusal(created)) creator?.changed("topic created", { topic: name });
-  if (isRefusal(created) && created.errorCode === ErrorCode.TOPIC_ALREADY_EXISTS) {
-    return broker.topics.get(name) ?? refuse(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `topic ${name} was deleted`);
-  }
-  return created;
+  return createTopic(broker, { name, numPartitions: -1, replicationFactor: -1, assignments: [], configs: [] }, quota);
 }
 
 /**

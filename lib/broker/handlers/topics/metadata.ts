@@ -17,7 +17,7 @@ import type { MutationQuota } from "../../../security/quotas/client_quotas.ts";
 import { AUTHORIZED_OPERATIONS_OMITTED, authorizedOperations } from "../shared/authorized_operations.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import type { Broker } from "../shared/served_broker.ts";
-import { allowsCreation, getOrCreateTopic } from "../shared/topic_creation.ts";
+import { allowsCreation, createDefaultTopic } from "../shared/topic_creation.ts";
 import { brokerAddresses, partitionMetadata } from "../shared/topic_metadata.ts";
 
 type MetadataRequest = ValueOf<typeof metadataRequest>;
@@ -140,8 +140,13 @@ async function autoCreate(
   name: string,
   { access, quota }: { readonly access: Access; readonly quota: MutationQuota },
 ): Promise<ErrorCode> {
-  const outcome = await within(broker.clock, CREATION_TIMEOUT_MS, getOrCreateTopic(broker, name, quota, access), null);
-  const isInvalid = outcome !== null && isRefusal(outcome) && outcome.errorCode === ErrorCode.INVALID_TOPIC_EXCEPTION;
+  const creating = createDefaultTopic(broker, name, quota).then((created) => {
+    if (isRefusal(created)) return created.errorCode;
+    access.changed("topic created", { topic: name });
+    return ErrorCode.NONE;
+  });
+  const errorCode = await within(broker.clock, CREATION_TIMEOUT_MS, creating, ErrorCode.REQUEST_TIMED_OUT);
+  const isInvalid = errorCode === ErrorCode.INVALID_TOPIC_EXCEPTION;
   // Kafka calls a colliding name unknown. A name that the volume cannot hold must fail at once.
   const collides = broker.topics.namesLike(collisionKey(name)).length > 0;
   return isInvalid && !collides ? ErrorCode.INVALID_TOPIC_EXCEPTION : ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;

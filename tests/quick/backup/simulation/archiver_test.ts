@@ -12,7 +12,7 @@ import { Archiver } from "../../../../lib/broker/backup/increments/archiver.ts";
 import { IncrementParticipant } from "../../../../lib/broker/backup/increments/increment_participant.ts";
 import { MetadataChanges } from "../../../../lib/broker/backup/increments/metadata_changes.ts";
 import { ownedJournals } from "../../../../lib/broker/backup/snapshots/cluster_cut.ts";
-import { getOrCreateTopic } from "../../../../lib/broker/handlers/shared/topic_creation.ts";
+import { createDefaultTopic } from "../../../../lib/broker/handlers/shared/topic_creation.ts";
 import { shardOptions } from "../../../../lib/broker/shards/create_coordinators.ts";
 import { OwnedShards } from "../../../../lib/broker/shards/owned_shards.ts";
 import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
@@ -59,7 +59,7 @@ Deno.test("A base backup closes the gap that an unreadable partition left in inc
   await world.archive();
   assert.deepEqual(Object.values(world.archiver.gaps), ["unreadable"]);
   Reflect.deleteProperty(log, "read");
-  await getOrCreateTopic(world.broker, "other");
+  await createDefaultTopic(world.broker, "other");
   await world.backUp();
   const end = await world.append();
   await world.archive();

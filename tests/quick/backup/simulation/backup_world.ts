@@ -24,7 +24,7 @@ import { Archiver } from "../../../../lib/broker/backup/increments/archiver.ts";
 import { IncrementParticipant } from "../../../../lib/broker/backup/increments/increment_participant.ts";
 import { MetadataChanges } from "../../../../lib/broker/backup/increments/metadata_changes.ts";
 import type { Broker } from "../../../../lib/broker/handlers/shared/served_broker.ts";
-import { getOrCreateTopic } from "../../../../lib/broker/handlers/shared/topic_creation.ts";
+import { createDefaultTopic } from "../../../../lib/broker/handlers/shared/topic_creation.ts";
 import { backedUpOffsetsReader } from "../../../../lib/cluster/topics/backed_up_offsets.ts";
 import { FULL_SIZES } from "../../../../lib/config/memory_plan.ts";
 import { defaultLogConfig, type LogConfig } from "../../../../lib/storage/log/log_config.ts";
@@ -73,7 +73,7 @@ export class BackupWorld {
     await disk.makeFolder("store");
     const { broker, storage, coordinators } = await openSimulatedBroker({ disk, clock, random, epoch, settings });
     const { topicStore, folders, changes } = storage;
-    await getOrCreateTopic(broker, "t");
+    await createDefaultTopic(broker, "t");
     const clusterFiles = { ...broker, dataFolder: "data" };
     const options = { ...clusterFiles, clusterFiles, folders, topicStore, coordinators, stores, changes };
     return new BackupWorld(broker, storage, stores, options);

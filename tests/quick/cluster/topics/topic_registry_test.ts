@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
 import type { Broker } from "../../../../lib/broker/handlers/shared/served_broker.ts";
-import { createTopic, getOrCreateTopic } from "../../../../lib/broker/handlers/shared/topic_creation.ts";
+import { createDefaultTopic, createTopic } from "../../../../lib/broker/handlers/shared/topic_creation.ts";
 import type { Topic } from "../../../../lib/cluster/topics/topic_registry.ts";
 import { type Disk, DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
@@ -170,7 +170,7 @@ Deno.test("A topic whose creation failed on a disk error does not exist, and can
   const { disk, refuseRenames } = failingDisk();
   await withAdminBroker(async (broker) => {
     refuseRenames("no-space");
-    const refused = await getOrCreateTopic(broker, "t");
+    const refused = await createDefaultTopic(broker, "t");
     assert.equal("errorCode" in refused && refused.errorCode, ErrorCode.KAFKA_STORAGE_ERROR);
     assert.equal(broker.topics.get("t"), undefined);
     refuseRenames(null);

@@ -6,7 +6,7 @@
 import assert from "node:assert/strict";
 import { yieldToEventLoop } from "../../../../lib/base/clock.ts";
 import type { Broker } from "../../../../lib/broker/handlers/shared/served_broker.ts";
-import { getOrCreateTopic } from "../../../../lib/broker/handlers/shared/topic_creation.ts";
+import { createDefaultTopic } from "../../../../lib/broker/handlers/shared/topic_creation.ts";
 import { ZERO_UUID } from "../../../../lib/protocol/schema.ts";
 import { PartitionLog } from "../../../../lib/storage/partition_log.ts";
 import { openSimulatedBroker } from "../../../support/brokers/simulated_broker.ts";
@@ -66,7 +66,7 @@ class World {
 
 async function fill(broker: Broker): Promise<void> {
   await broker.disk.syncFolder("data/__cluster");
-  await getOrCreateTopic(broker, "t");
+  await createDefaultTopic(broker, "t");
   const log = await broker.partitions.get("t", 0)!.log() as PartitionLog;
   for (const [at, value] of ["a", "b"].entries()) log.append(batchOf([value], { timestamp: at + 1 }), 1);
   await log.flush();

@@ -28,15 +28,16 @@ function check([first]: readonly { name: string | null; errorCode: number; error
 }
 
 async function retentionsOf(client: ClusterClient, names: readonly string[]): Promise<Map<string, Retention>> {
-  const configurationKeys = ["cleanup.policy", "retention.ms", "retention.bytes", "segment.ms", "segment.bytes"];
+  const limitKeys = ["retention.ms", "retention.bytes", "segment.ms", "segment.bytes", "internal.segment.bytes"];
+  const configurationKeys = ["cleanup.policy", ...limitKeys];
   const { results } = await client.any(describeConfigsRequest, describeConfigsResponse, {
     resources: names.map((resourceName) => ({ resourceType: ResourceType.topic, resourceName, configurationKeys })),
   });
   return new Map(
     results.filter(({ errorCode }) => errorCode === 0).map(({ resourceName, configs }) => {
       const [policy, ...limits] = configurationKeys.map((key) => configs.find(({ name }) => name === key)?.value ?? "");
-      const [ms, bytes, segmentMs, segmentBytes] = limits.map(Number);
-      return [resourceName, { policy, ms, bytes, segmentMs, segmentBytes }];
+      const [ms, bytes, segmentMs, segmentBytes, internalSegmentBytes] = limits.map(Number);
+      return [resourceName, { policy, ms, bytes, segmentMs, segmentBytes: internalSegmentBytes || segmentBytes }];
     }),
   );
 }

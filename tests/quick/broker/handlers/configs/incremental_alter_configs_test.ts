@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { incrementalAlterConfigsHandler } from "../../../../../lib/broker/handlers/configs/incremental_alter_configs.ts";
 import type { Broker } from "../../../../../lib/broker/handlers/shared/served_broker.ts";
-import { getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
+import { createDefaultTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import {
   incrementalAlterConfigsRequest,
   incrementalAlterConfigsResponse,
@@ -38,7 +38,7 @@ async function alter(
 
 Deno.test("IncrementalAlterConfigs applies SET, DELETE and APPEND at once and durably", async () => {
   await withAdminBroker(async (broker, restart) => {
-    await getOrCreateTopic(broker, "t");
+    await createDefaultTopic(broker, "t");
     const topic = [TOPIC, "t"] as const;
     assert.equal(await alter(broker, topic, [["retention.ms", SET, "5"], ["segment.ms", SET, "6"]], { version: 0 }), 0);
     assert.equal(await alter(broker, topic, [["segment.ms", DELETE, null], ["cleanup.policy", APPEND, "compact"]]), 0);
@@ -54,7 +54,7 @@ Deno.test("IncrementalAlterConfigs applies SET, DELETE and APPEND at once and du
 
 Deno.test("IncrementalAlterConfigs subtracts from the list in effect", async () => {
   await withAdminBroker(async (broker) => {
-    await getOrCreateTopic(broker, "t");
+    await createDefaultTopic(broker, "t");
     assert.equal(await alter(broker, [TOPIC, "t"], [["cleanup.policy", SUBTRACT, "delete"]]), 0);
     assert.deepEqual(broker.topics.get("t")?.settings["cleanup.policy"], ["compact"]);
   }, { settings: { "log.cleanup.policy": "compact,delete" } });
@@ -62,7 +62,7 @@ Deno.test("IncrementalAlterConfigs subtracts from the list in effect", async () 
 
 Deno.test("IncrementalAlterConfigs makes all changes of a resource or none, and none with validate_only", async () => {
   await withAdminBroker(async (broker) => {
-    await getOrCreateTopic(broker, "t");
+    await createDefaultTopic(broker, "t");
     const topic = [TOPIC, "t"] as const;
     const mixed: Change[] = [["retention.ms", SET, "5"], ["no.such", SET, "1"]];
     assert.equal(await alter(broker, topic, mixed), ErrorCode.INVALID_CONFIG);
@@ -79,7 +79,7 @@ Deno.test("IncrementalAlterConfigs makes all changes of a resource or none, and 
 
 Deno.test("Dynamic cluster-wide and per-broker settings apply to topics without an override", async () => {
   await withAdminBroker(async (broker, restart) => {
-    await getOrCreateTopic(broker, "t");
+    await createDefaultTopic(broker, "t");
     assert.equal(await alter(broker, [BROKER, ""], [["message.max.bytes", SET, "5000"]]), 0);
     assert.equal(broker.topics.get("t")?.settings["max.message.bytes"], 5000);
     assert.equal(await alter(broker, [BROKER, "0"], [["message.max.bytes", SET, "6000"]]), 0);
@@ -102,7 +102,7 @@ Deno.test("IncrementalAlterConfigs refuses a broker's read-only setting and a ba
 
 Deno.test("IncrementalAlterConfigs returns INVALID_REQUEST for a duplicate resource, and does not alter it", async () => {
   await withAdminBroker(async (broker) => {
-    await getOrCreateTopic(broker, "t");
+    await createDefaultTopic(broker, "t");
     const resource = {
       resourceType: TOPIC,
       resourceName: "t",
@@ -122,7 +122,7 @@ Deno.test("IncrementalAlterConfigs returns INVALID_REQUEST for a duplicate resou
 
 Deno.test("Concurrent IncrementalAlterConfigs requests for one topic both take effect", async () => {
   await withAdminBroker(async (broker) => {
-    await getOrCreateTopic(broker, "t");
+    await createDefaultTopic(broker, "t");
     await Promise.all([
       alter(broker, [TOPIC, "t"], [["retention.ms", SET, "5"]]),
       alter(broker, [TOPIC, "t"], [["segment.ms", SET, "6"]]),

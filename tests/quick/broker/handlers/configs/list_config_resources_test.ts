@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { listConfigResourcesHandler } from "../../../../../lib/broker/handlers/configs/list_config_resources.ts";
-import { getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
+import { createDefaultTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import {
   listConfigResourcesRequest,
   listConfigResourcesResponse,
@@ -13,7 +13,7 @@ const messages = { request: listConfigResourcesRequest, response: listConfigReso
 
 Deno.test("ListConfigResources lists topics, brokers and their loggers, all of them or those of a type", async () => {
   await withAdminBroker(async (broker) => {
-    await getOrCreateTopic(broker, "t");
+    await createDefaultTopic(broker, "t");
     const handler = listConfigResourcesHandler(broker);
     const list = async (...resourceTypes: number[]) =>
       (await ask(handler, messages, 1, { resourceTypes })).configResources.map((r) => [r.resourceType, r.resourceName]);

@@ -3,7 +3,7 @@ import { afterMicrotasks } from "../../../../../lib/base/clock.ts";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { deleteRecordsHandler } from "../../../../../lib/broker/handlers/partitions/delete_records.ts";
 import type { Broker } from "../../../../../lib/broker/handlers/shared/served_broker.ts";
-import { createTopic, getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
+import { createDefaultTopic, createTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import { deleteRecordsRequest, deleteRecordsResponse } from "../../../../../lib/protocol/messages/delete_records.ts";
 import { appendRecords, withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
 import { ask } from "../../../../support/brokers/ask.ts";
@@ -52,7 +52,7 @@ Deno.test("DeleteRecords raises the log start, in every version, and it stays ra
 Deno.test("DeleteRecords waits until it is durable, and succeeds even if its timeout has expired", async () => {
   const clock = new SimulatedClock();
   await withAdminBroker(async (broker) => {
-    await getOrCreateTopic(broker, "t");
+    await createDefaultTopic(broker, "t");
     await appendRecords(broker, "t", 10);
     for (const [offset, timeoutMs] of [[1, 0], [2, -1], [3, 1]]) {
       let answer: number[] | undefined;

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { describeProducersHandler } from "../../../../../lib/broker/handlers/partitions/describe_producers.ts";
 import type { Broker } from "../../../../../lib/broker/handlers/shared/served_broker.ts";
-import { getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
+import { createDefaultTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import {
   describeProducersRequest,
   describeProducersResponse,
@@ -21,7 +21,7 @@ async function describe(broker: Broker, name: string, ...partitionIndexes: numbe
 
 Deno.test("DescribeProducers returns each producer's ID, epoch, last sequence and transaction start offset", async () => {
   await withAdminBroker(async (broker) => {
-    await getOrCreateTopic(broker, "t");
+    await createDefaultTopic(broker, "t");
     await appendRecords(broker, "t", 4);
     await appendRecords(broker, "t", 3, { producerId: 7, producerEpoch: 2, baseSequence: 0 });
     await appendRecords(broker, "t", 2, { producerId: 8, producerEpoch: 0, baseSequence: 0, isTransactional: true });
@@ -37,7 +37,7 @@ Deno.test("DescribeProducers returns each producer's ID, epoch, last sequence an
 
 Deno.test("DescribeProducers rejects an unknown partition and an invalid topic name", async () => {
   await withAdminBroker(async (broker) => {
-    await getOrCreateTopic(broker, "t");
+    await createDefaultTopic(broker, "t");
     assert.deepEqual((await describe(broker, "t", 0, 5)).map(({ errorCode }) => errorCode), [
       ErrorCode.NONE,
       ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
@@ -48,7 +48,7 @@ Deno.test("DescribeProducers rejects an unknown partition and an invalid topic n
 
 Deno.test("A replica forwards DescribeProducers to the leader; other brokers return NOT_LEADER_OR_FOLLOWER", async () => {
   await withAdminBroker(async (leader) => {
-    await getOrCreateTopic(leader, "t");
+    await createDefaultTopic(leader, "t");
     await appendRecords(leader, "t", 3, { producerId: 7, producerEpoch: 2, baseSequence: 0 });
     const [answer] = await describe(leader, "t", 0);
     const requests: unknown[] = [];

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import type { Broker } from "../../../../../lib/broker/handlers/shared/served_broker.ts";
-import { getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
+import { createDefaultTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import { fetchRequest, fetchResponse } from "../../../../../lib/protocol/messages/fetch.ts";
 import { produceRequest, produceResponse } from "../../../../../lib/protocol/messages/produce.ts";
 import { ZERO_UUID } from "../../../../../lib/protocol/schema.ts";
@@ -75,7 +75,7 @@ for (const [name, send] of Object.entries({ Produce: produce, Fetch: fetch })) {
 
 Deno.test("Produce does not wait for a handover if it also has records for a partition that is led here", async () => {
   await withSimulatedBroker(async (broker, { pass }) => {
-    await getOrCreateTopic(broker.broker, "other");
+    await createDefaultTopic(broker.broker, "other");
     assert.deepEqual(await produceTo(broker, ["other"]), [ErrorCode.NONE]);
     await broker.resign(moving);
     const { asked } = betweenLeaders(broker);

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
-import { getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
+import { createDefaultTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import { produceRequest, produceResponse } from "../../../../../lib/protocol/messages/produce.ts";
 import { buildBatch } from "../../../../../lib/protocol/records/record.ts";
 import { ZERO_UUID } from "../../../../../lib/protocol/schema.ts";
@@ -28,7 +28,7 @@ async function send(broker: TestBroker, baseSequence: number, { version = 12, to
 Deno.test("After a batch got UNKNOWN_TOPIC_OR_PARTITION, Produce rejects later sequences until its retry", async () => {
   await withSimulatedBroker(async (broker) => {
     assert.equal(await send(broker, 0, { topic: "later" }), ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
-    await getOrCreateTopic(broker.broker, "later");
+    await createDefaultTopic(broker.broker, "later");
     const codes = [];
     for (const sequence of [1, 0, 1]) codes.push(await send(broker, sequence, { topic: "later" }));
     assert.deepEqual(codes, [ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.NONE, ErrorCode.NONE]);

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
-import { getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
+import { createDefaultTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import { CloseConnection } from "../../../../../lib/network/server/handler.ts";
 import {
   consumerGroupDescribeRequest,
@@ -126,7 +126,7 @@ const scenarios: Record<string, Scenario> = {
     const client = new TransactionalClient(broker, "x", 1);
     await client.init();
     for (const name of numbers(0, 5).map((at) => String(at).repeat(200))) {
-      await getOrCreateTopic(broker.broker, name);
+      await createDefaultTopic(broker.broker, name);
       await client.add(name, [0]);
     }
     return async (count) => {

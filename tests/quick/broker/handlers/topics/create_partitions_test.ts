@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import type { Broker } from "../../../../../lib/broker/handlers/shared/served_broker.ts";
-import { getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
+import { createDefaultTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import { createPartitionsHandler } from "../../../../../lib/broker/handlers/topics/create_partitions.ts";
 import {
   createPartitionsRequest,
@@ -20,7 +20,7 @@ function grow(broker: Broker, version: number, topics: Wish[], validateOnly = fa
 
 Deno.test("CreatePartitions adds partitions that survive a restart, in every version", async () => {
   await withAdminBroker(async (broker, restart) => {
-    await getOrCreateTopic(broker, "t");
+    await createDefaultTopic(broker, "t");
     let count = 1;
     for (let version = createPartitionsRequest.minVersion; version <= createPartitionsRequest.maxVersion; version++) {
       const { results } = await grow(broker, version, [{ name: "t", count: ++count, assignments: null }]);
@@ -33,7 +33,7 @@ Deno.test("CreatePartitions adds partitions that survive a restart, in every ver
 
 Deno.test("CreatePartitions rejects invalid entries with Kafka's error codes, and changes nothing", async () => {
   await withAdminBroker(async (broker) => {
-    for (const name of ["t", "u", "v", "w"]) await getOrCreateTopic(broker, name);
+    for (const name of ["t", "u", "v", "w"]) await createDefaultTopic(broker, name);
     const { results } = await grow(broker, 3, [
       { name: "t", count: 3, assignments: null },
       { name: "u", count: 2, assignments: null },
@@ -55,7 +55,7 @@ Deno.test("CreatePartitions rejects invalid entries with Kafka's error codes, an
 
 Deno.test("CreatePartitions with validate_only changes nothing", async () => {
   await withAdminBroker(async (broker) => {
-    await getOrCreateTopic(broker, "t");
+    await createDefaultTopic(broker, "t");
     const { results } = await grow(broker, 3, [{ name: "t", count: 2, assignments: null }], true);
     assert.equal(results[0].errorCode, ErrorCode.NONE);
     assert.equal(broker.topics.get("t")?.partitionCount, 1);
@@ -65,7 +65,7 @@ Deno.test("CreatePartitions with validate_only changes nothing", async () => {
 Deno.test("CreatePartitions returns POLICY_VIOLATION for over 10,000 new partitions in one request", async () => {
   await withAdminBroker(async (broker) => {
     const { NONE, POLICY_VIOLATION, UNKNOWN_TOPIC_OR_PARTITION } = ErrorCode;
-    for (const name of ["t", "u", "v"]) await getOrCreateTopic(broker, name);
+    for (const name of ["t", "u", "v"]) await createDefaultTopic(broker, name);
     const codesOf = async (counts: Record<string, number>) => {
       const wishes = Object.entries(counts).map(([name, count]) => ({ name, count, assignments: null }));
       const { results } = await grow(broker, 3, wishes, true);

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import type { Broker } from "../../../../../lib/broker/handlers/shared/served_broker.ts";
-import { getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
+import { createDefaultTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import { metadataHandler } from "../../../../../lib/broker/handlers/topics/metadata.ts";
 import { metadataRequest, metadataResponse } from "../../../../../lib/protocol/messages/metadata.ts";
 import type { InputOf } from "../../../../../lib/protocol/schema.ts";
@@ -25,7 +25,7 @@ function named(...names: string[]): Request["topics"] {
 
 Deno.test("Metadata returns the listener's advertised address and the partition's leader, in every version", async () => {
   await withAdminBroker(async (broker) => {
-    await getOrCreateTopic(broker, "t");
+    await createDefaultTopic(broker, "t");
     for (let version = metadataRequest.minVersion; version <= metadataRequest.maxVersion; version++) {
       const reply = await metadata(broker, version, { topics: named("t") });
       assert.deepEqual(reply.brokers.map(({ nodeId, host, port }) => ({ nodeId, host, port })), [
@@ -47,8 +47,8 @@ Deno.test("Metadata returns the listener's advertised address and the partition'
 
 Deno.test("Metadata returns all topics for a null list, and for an empty list only in v0", async () => {
   await withAdminBroker(async (broker) => {
-    await getOrCreateTopic(broker, "a");
-    await getOrCreateTopic(broker, "b");
+    await createDefaultTopic(broker, "a");
+    await createDefaultTopic(broker, "b");
     const count = async (version: number, topics: Request["topics"]) =>
       (await metadata(broker, version, { topics })).topics.filter(({ name }) => name !== "__consumer_offsets").length;
     assert.equal(await count(0, []), 2);
@@ -97,7 +97,7 @@ Deno.test("Metadata does not create a topic with the name of KRaft's metadata lo
   await withAdminBroker(async (broker) => {
     const { topics: [topic] } = await metadata(broker, 12, { topics: named("__cluster_metadata") });
     assert.equal(topic.errorCode, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
-    const created = await getOrCreateTopic(broker, "__cluster_metadata");
+    const created = await createDefaultTopic(broker, "__cluster_metadata");
     assert.equal("errorCode" in created && created.errorCode, ErrorCode.INVALID_REQUEST);
     assert.equal(broker.topics.size, 0);
   });
@@ -105,7 +105,7 @@ Deno.test("Metadata does not create a topic with the name of KRaft's metadata lo
 
 Deno.test("Metadata v0 leaves out a replica whose broker is down, with REPLICA_NOT_AVAILABLE; v1 lists it", async () => {
   await withAdminBroker(async (broker) => {
-    await getOrCreateTopic(broker, "t");
+    await createDefaultTopic(broker, "t");
     const leadership = broker.cluster.leadershipOf("t", 0)!;
     broker.cluster.leadershipOf = () => ({ ...leadership, replicas: [0, 7] });
     const partitionIn = async (version: number) => {
@@ -127,7 +127,7 @@ Deno.test("Metadata returns INVALID_TOPIC_EXCEPTION for an illegal name, and cre
         ErrorCode.INVALID_TOPIC_EXCEPTION,
       ]);
     }
-    await getOrCreateTopic(broker, "a.b");
+    await createDefaultTopic(broker, "a.b");
     const { topics: [collides] } = await metadata(broker, 5, { topics: named("a_b") });
     assert.equal(collides.errorCode, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
   });
@@ -135,7 +135,7 @@ Deno.test("Metadata returns INVALID_TOPIC_EXCEPTION for an illegal name, and cre
 
 Deno.test("Metadata v12 finds a topic by its ID, or returns UNKNOWN_TOPIC_ID", async () => {
   await withAdminBroker(async (broker) => {
-    const topic = await getOrCreateTopic(broker, "t");
+    const topic = await createDefaultTopic(broker, "t");
     assert.ok("topicId" in topic);
     const unknown = "11111111-1111-1111-1111-111111111111";
     const asked = [{ name: null, topicId: topic.topicId }, { name: null, topicId: unknown }];
@@ -149,7 +149,7 @@ Deno.test("Metadata v12 finds a topic by its ID, or returns UNKNOWN_TOPIC_ID", a
 
 Deno.test("Metadata returns a topic once if it is requested twice", async () => {
   await withAdminBroker(async (broker) => {
-    await getOrCreateTopic(broker, "t");
+    await createDefaultTopic(broker, "t");
     const { topics } = await metadata(broker, 9, { topics: named("t", "t") });
     assert.equal(topics.length, 1);
   });
@@ -157,7 +157,7 @@ Deno.test("Metadata returns a topic once if it is requested twice", async () => 
 
 Deno.test("Metadata returns authorized operations only on request", async () => {
   await withAdminBroker(async (broker) => {
-    await getOrCreateTopic(broker, "t");
+    await createDefaultTopic(broker, "t");
     const silent = await metadata(broker, 8, { topics: named("t") });
     assert.deepEqual([silent.clusterAuthorizedOperations, silent.topics[0].topicAuthorizedOperations], [
       AUTHORIZED_OPERATIONS_OMITTED,
@@ -176,7 +176,7 @@ Deno.test("Metadata returns authorized operations only on request", async () => 
 
 Deno.test("Metadata reports a deleted topic as unknown at once, and auto-creates it with a new ID", async () => {
   await withAdminBroker(async (broker) => {
-    const first = await getOrCreateTopic(broker, "t");
+    const first = await createDefaultTopic(broker, "t");
     assert.ok("topicId" in first);
     await broker.topics.delete(first);
     const gone = await metadata(broker, 12, { topics: named("t"), allowAutoTopicCreation: false });
@@ -197,7 +197,7 @@ Deno.test("The Metadata handler sets largeReplies, so that a connection builds o
 
 Deno.test("Metadata omits a topic without assigned leaders, or returns LEADER_NOT_AVAILABLE if it is named", async () => {
   await withAdminBroker(async (broker) => {
-    await getOrCreateTopic(broker, "t");
+    await createDefaultTopic(broker, "t");
     broker.cluster.leadershipOf = () => null;
     const [{ errorCode, partitions }] = (await metadata(broker, 12, { topics: named("t") })).topics;
     assert.deepEqual([errorCode, partitions], [ErrorCode.LEADER_NOT_AVAILABLE, []]);

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import type { Broker } from "../../../../../lib/broker/handlers/shared/served_broker.ts";
-import { getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
+import { createDefaultTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import { createPartitionsHandler } from "../../../../../lib/broker/handlers/topics/create_partitions.ts";
 import { createTopicsHandler } from "../../../../../lib/broker/handlers/topics/create_topics.ts";
 import { deleteTopicsHandler } from "../../../../../lib/broker/handlers/topics/delete_topics.ts";
@@ -89,7 +89,7 @@ Deno.test("Invalid topics and validate_only requests do not count towards the mu
 
 Deno.test("DeleteTopics over the mutation quota is throttled, and from v5 on rejected", async () => {
   await withQuota(async (broker) => {
-    for (const name of ["a", "b", "c", "d"]) await getOrCreateTopic(broker, name);
+    for (const name of ["a", "b", "c", "d"]) await createDefaultTopic(broker, name);
     const { throttle, last } = silence();
     const messages = { request: deleteTopicsRequest, response: deleteTopicsResponse };
     const remove = async (version: number, ...topicNames: string[]) => {
@@ -109,7 +109,7 @@ Deno.test("DeleteTopics over the mutation quota is throttled, and from v5 on rej
 
 Deno.test("CreatePartitions over the mutation quota is throttled, and from v3 on rejected", async () => {
   await withQuota(async (broker) => {
-    for (const name of ["a", "b"]) await getOrCreateTopic(broker, name);
+    for (const name of ["a", "b"]) await createDefaultTopic(broker, name);
     const { throttle, last } = silence();
     const messages = { request: createPartitionsRequest, response: createPartitionsResponse };
     const grow = async (version: number, counts: Record<string, number>) => {

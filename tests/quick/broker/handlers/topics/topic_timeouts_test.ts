@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
-import { getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
+import { createDefaultTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import { createPartitionsHandler } from "../../../../../lib/broker/handlers/topics/create_partitions.ts";
 import { createTopicsHandler } from "../../../../../lib/broker/handlers/topics/create_topics.ts";
 import { deleteTopicsHandler } from "../../../../../lib/broker/handlers/topics/delete_topics.ts";
@@ -47,7 +47,7 @@ Deno.test("CreateTopics with too short a timeout returns REQUEST_TIMED_OUT, and 
 Deno.test("CreatePartitions and DeleteTopics with timeout 0 return REQUEST_TIMED_OUT, and still take effect", async () => {
   const clock = new SimulatedClock();
   await withAdminBroker(async (broker) => {
-    await getOrCreateTopic(broker, "t");
+    await createDefaultTopic(broker, "t");
     const growing = ask(
       createPartitionsHandler(broker),
       { request: createPartitionsRequest, response: createPartitionsResponse },

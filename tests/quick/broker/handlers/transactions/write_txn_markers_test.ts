@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
-import { getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
+import { createDefaultTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import { groupParticipant } from "../../../../../lib/cluster/membership/shard_layout.ts";
 import { apiVersionsRequest, apiVersionsResponse } from "../../../../../lib/protocol/messages/api_versions.ts";
 import {
@@ -156,7 +156,7 @@ Deno.test("EndTxn writes its marker to a topic that was recreated after AddParti
     await client.add("t", [0]);
     const { topics, partitions } = broker.broker;
     await topics.delete(topics.get("t")!);
-    await getOrCreateTopic(broker.broker, "t");
+    await createDefaultTopic(broker.broker, "t");
     await client.end(true);
     assert.equal(partitions.get("t", 0)!.openLog?.highWatermark, 1);
   });

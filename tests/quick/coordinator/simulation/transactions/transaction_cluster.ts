@@ -8,7 +8,7 @@ import { type Clock, sleep } from "../../../../../lib/base/clock.ts";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import type { TopicPartition } from "../../../../../lib/base/topic_partition.ts";
 import { abortTransactionsHandler } from "../../../../../lib/broker/handlers/backup/topic_recovery.ts";
-import { getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
+import { createDefaultTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import type { Cluster } from "../../../../../lib/broker/partitions/cluster_view.ts";
 import {
   coordinatorKinds,
@@ -110,7 +110,7 @@ export class TransactionCluster implements Servers {
   async start(): Promise<void> {
     for (const at of this.#nodes.keys()) await this.restart(at);
     await this.#ageProducers();
-    await getOrCreateTopic(this.#nodes[0].broker!.broker, TOPIC);
+    await createDefaultTopic(this.#nodes[0].broker!.broker, TOPIC);
     for (const { broker } of this.#nodes) await broker!.broker.topics.reload(TOPIC);
     for (const { name, partitionCount } of [...coordinatorKinds, { name: TOPIC, partitionCount: PARTITIONS }]) {
       for (let partition = 0; partition < partitionCount; partition++) {

@@ -5,7 +5,7 @@
 
 import { sleep } from "../../../../../lib/base/clock.ts";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
-import { getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
+import { createDefaultTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import type { TransactionProtocol } from "../../../../../lib/coordinator/transactions/transaction.ts";
 import { DiskError } from "../../../../../lib/volume/disk/disk.ts";
 import { openSimulatedBroker } from "../../../../support/brokers/simulated_broker.ts";
@@ -50,7 +50,7 @@ export class TransactionWorld {
         epoch: ++this.#epoch,
         settings: { "num.partitions": PARTITIONS, "log.segment.bytes": 1_000 },
       });
-      if (broker.broker.topics.get(TOPIC) === undefined) await getOrCreateTopic(broker.broker, TOPIC);
+      if (broker.broker.topics.get(TOPIC) === undefined) await createDefaultTopic(broker.broker, TOPIC);
       this.#broker = broker;
       return !disk.crashed && broker.broker.topics.get(TOPIC) !== undefined;
     } catch (error) {
