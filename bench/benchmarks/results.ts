@@ -10,6 +10,7 @@ import { busyFailover, fullFailover, smallFailover } from "../results/lost_broke
 import { large, restart } from "../results/many_partitions.ts";
 import { nodes } from "../results/nodes.ts";
 import { labelOf, resultFiles } from "../results/page.ts";
+import { producerPerf } from "../results/producer_perf.ts";
 import { inThreeRounds, type Measure } from "../results/rows.ts";
 import { failover, local, nfs, queues, start, sync } from "../results/sections.ts";
 import { withBrokers } from "../support/brokers.ts";
@@ -17,6 +18,7 @@ import { findTools } from "../support/tools.ts";
 
 /** In the order of the page. The sections without `inThreeRounds` have rounds of their own. */
 const sections: Record<string, Measure> = {
+  "producer-perf": inThreeRounds(producerPerf),
   local,
   keyed: inThreeRounds(keyed),
   "keyed-rate": inThreeRounds(keyedRate),

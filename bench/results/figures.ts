@@ -20,8 +20,8 @@ export interface Section {
   readonly title: string;
   /** What was measured, and how. Markdown. */
   readonly note: string;
-  /** Set if the section is a row of the README's table of waits: what the lost broker had. */
-  readonly lostBroker?: { readonly partitions: number; readonly gigabytes: number; readonly recordsPerSecond: number };
+  /** Set if the section is in the README's table of waits: what the lost broker had. */
+  readonly lostBroker?: { readonly partitions: number; readonly gigabytes: number };
   readonly figures: readonly Figure[];
 }
 
@@ -37,4 +37,3 @@ export const FAULTS = [
 export type Fault = typeof FAULTS[number];
 
 export const longestWaitIn = ({ name }: Fault) => `${name}: longest wait`;
-export const idleBefore = ({ name }: Fault) => `${name}: idle CPU before`;

@@ -12,7 +12,7 @@ import {
 } from "../support/brokers.ts";
 import { leadersOf } from "../support/steady_producer.ts";
 import { evictScript, kload, output, pause, secondsOf, slowSyncs, type Tools } from "../support/tools.ts";
-import { FAULTS, idleBefore, KAAS, longestWaitIn, TWO_REPLICAS } from "./figures.ts";
+import { FAULTS, KAAS, longestWaitIn, TWO_REPLICAS } from "./figures.ts";
 import { type Measure, Rows } from "./rows.ts";
 
 const SYNC_DELAY_MS = 5;
@@ -98,11 +98,11 @@ function section(title: string, fullLoad: Load, note: string): Measure {
           add(longestWaitIn(fault), "s", found.longestWaitSeconds);
           if (found.exitSeconds) add(`${fault.name}: time to exit`, "s", found.exitSeconds);
           add(`${fault.name}: longest wait before`, "s", found.waitBeforeSeconds);
-          add(idleBefore(fault), "%", found.idlePercent);
+          add(`${fault.name}: idle CPU before`, "%", found.idlePercent);
         });
       }
     }
-    const { warmUpSeconds: _, ...lostBroker } = load;
+    const lostBroker = { partitions: load.partitions, gigabytes: load.gigabytes };
     return { title, note, lostBroker, figures: rows.all };
   };
 }

@@ -1,19 +1,7 @@
 /** Turns `figures.json` into the README's table of waits. Pure. */
 
 import { median } from "../support/tools.ts";
-import {
-  type Fault,
-  FAULTS,
-  idleBefore,
-  KAAS,
-  longestWaitIn,
-  type Results,
-  type Section,
-  TWO_REPLICAS,
-} from "./figures.ts";
-
-/** With less idle CPU before the fault, a wait is marked. */
-const SHORT_OF_CPU_PERCENT = 20;
+import { type Fault, FAULTS, KAAS, longestWaitIn, type Results, type Section, TWO_REPLICAS } from "./figures.ts";
 
 const seconds = new Intl.NumberFormat("en", { maximumSignificantDigits: 2 }).format;
 
@@ -22,27 +10,21 @@ export function withCurrentWaits(readme: string, results: Results): string {
   const sections = Object.values(results).filter(({ lostBroker }) => lostBroker)
     .sort((a, b) => a.lostBroker!.partitions - b.lostBroker!.partitions);
   const rows = [
-    ["Its partitions", "Records/s", ...FAULTS.map(({ name }) => name)],
-    ["---", "---:", ...FAULTS.map(() => "---:")],
-    ...sections.map((section) => [...loadOf(section), ...FAULTS.map((fault) => waitsOf(section, fault))]),
+    ["Event", "Its partitions", "kaas", "Kafka"],
+    ["---", "---", "---:", "---:"],
+    ...FAULTS.flatMap((fault) =>
+      sections.map((section, at) => [at === 0 ? fault.name : "", partitionsOf(section), ...waitsOf(section, fault)])
+    ),
   ];
   return readme.replace(/(^\|.*\n)+/m, rows.map((cells) => `| ${cells.join(" | ")} |\n`).join(""));
 }
 
-function loadOf({ lostBroker }: Section): string[] {
-  const { partitions, gigabytes, recordsPerSecond } = lostBroker!;
-  const content = gigabytes > 0 ? `, holding ${gigabytes} GB` : "";
-  return [partitions.toLocaleString("en") + content, recordsPerSecond.toLocaleString("en")];
+function partitionsOf({ lostBroker }: Section): string {
+  const { partitions, gigabytes } = lostBroker!;
+  return partitions.toLocaleString("en") + (gigabytes > 0 ? `, with ${gigabytes} GB` : "");
 }
 
-function waitsOf({ figures }: Section, fault: Fault): string {
-  const [ofKaas, ofKafka] = [KAAS, TWO_REPLICAS].map((column) => {
-    const roundsOf = (name: string) => figures.find((figure) => figure.name === name)!.rounds[column];
-    const mark = median(roundsOf(idleBefore(fault))) < SHORT_OF_CPU_PERCENT ? "†" : "";
-    // A median would hide a round in which the client waited for its own timeout.
-    const waits = roundsOf(longestWaitIn(fault));
-    const range = new Set([Math.min(...waits), Math.max(...waits)].map(seconds));
-    return [...range].join("–") + mark;
-  });
-  return `**${ofKaas}** (${ofKafka})`;
+function waitsOf({ figures }: Section, fault: Fault): string[] {
+  const { rounds } = figures.find(({ name }) => name === longestWaitIn(fault))!;
+  return [KAAS, TWO_REPLICAS].map((column) => `${seconds(median(rounds[column]))} s`);
 }

@@ -2,7 +2,7 @@
 
 import { type Brokers, type ClusterMember, withBrokers } from "../support/brokers.ts";
 import { output, type Tools } from "../support/tools.ts";
-import { DEFAULTS, type Figure, KAAS, type Section } from "./figures.ts";
+import { DEFAULTS, type Figure, FSYNC, KAAS, type Section } from "./figures.ts";
 
 /** With `isSmall`, a section only shows that it runs. */
 export type Measure = (bench: { tools: Tools; brokers: Brokers; isSmall: boolean }) => Promise<Section>;
@@ -37,6 +37,7 @@ export function inThreeRounds(measure: Measure): Measure {
 
 const CLUSTERS = {
   [KAAS]: (brokers: Brokers) => brokers.kaasCluster("kaas", 1),
+  [FSYNC]: (brokers: Brokers) => brokers.kafkaCluster("kafka", 1, "fsync"),
   [DEFAULTS]: (brokers: Brokers) => brokers.kafkaCluster("kafka", 1, "default"),
 };
 

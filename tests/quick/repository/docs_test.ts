@@ -37,6 +37,16 @@ Deno.test("The published benchmark results and charts match figures.json", () =>
   }
 });
 
+Deno.test("The README's counts of Apache Kafka's tests are those of the generated table", () => {
+  const table = sectionOf("docs/reference/compatibility.md", "Apache Kafka's own tests");
+  const totals = captures(table, /([\d,]+) \|$/gm).map((total) => Number(total.replace(",", "")));
+  const [passed, inPart, ...others] = totals;
+  assert.equal(others.pop(), 0, "the README says that no test fails");
+  const counts = [passed, inPart, others.reduce((sum, count) => sum + count)];
+  const [sentence] = /(?<=#apache-kafkas-own-tests\))[^.]+/.exec(readSource("README.md"))!;
+  assert.deepEqual(sentence.match(/\d[\d,]*/g), counts.map((count) => count.toLocaleString("en")));
+});
+
 Deno.test("README.md is at most 8 KB", () => {
   const { size } = Deno.statSync(`${repositoryFolder}README.md`);
   assert.ok(size <= MAX_README_BYTES, `README.md has ${size} bytes`);
