@@ -72,7 +72,8 @@ export const groupBrokerSettings = named({
     3000,
     null,
     "How long the first member of an empty classic group waits for others before the group's first assignment. " +
-      "If unset, a lone member waits 100 ms, and members that start together are gathered until none arrives for a second.",
+      "If unset, a lone member whose topics exist waits 100 ms, and members that start together are gathered " +
+      "until none arrives for a second.",
   ),
   "group.max.session.timeout.ms": int(
     1800000,
