@@ -10,7 +10,7 @@ export function withCurrentWaits(readme: string, results: Results): string {
   const sections = Object.values(results).filter(({ lostBroker }) => lostBroker)
     .sort((a, b) => a.lostBroker!.partitions - b.lostBroker!.partitions);
   const rows = [
-    ["Event", "Its partitions", "kaas", "Kafka"],
+    ["Event", "The broker's partitions", "kaas", "Kafka"],
     ["---", "---", "---:", "---:"],
     ...FAULTS.flatMap((fault) =>
       sections.map((section, at) => [at === 0 ? fault.name : "", partitionsOf(section), ...waitsOf(section, fault)])

@@ -395,7 +395,8 @@ Deno.test("The README's commands work as written", { ignore: options.ignore || !
   // That task's script has made the executable.
   assert.equal(compile, "deno task compile");
   const address = `localhost:${freePort()}`;
-  using root = new OwnRoot({ KAAS_BOOTSTRAP: address });
+  using home = temporaryFolder();
+  using root = new OwnRoot({ KAAS_BOOTSTRAP: address, HOME: home.path });
   await root.run(`ln -sf ${executable!.path} ${root.folder}/bin/kaas`);
   await root.serve(`env KAAS_LISTEN=${address} ${broker}`, async () => {
     const log = `${root.folder}/controller.log`;
@@ -407,6 +408,8 @@ Deno.test("The README's commands work as written", { ignore: options.ignore || !
     assert.match(output, /^hello\n.*greetings/s);
     assert.match(output, /^log start +0\nhigh watermark +1 /m);
   });
+  // An ordinary user may not create folders such as /data.
+  assert.ok(Deno.statSync(`${home.path}/kaas-data/greetings`).isDirectory);
 });
 
 Deno.test("Without Deno's runtime, `deno task compile` fails with one line that names the ways out", async () => {
