@@ -458,7 +458,9 @@ export class FolderTopicStore {
     const { disk, dataFolder, random } = this.#options;
     const folder = `${dataFolder}/${name}`;
     await this.locked(name, async (fence) => {
-      if (await exists(disk, `${folder}/${DELETING_NAME}`)) {
+      // A cached name may still lead to the marker, although another broker has moved the folder and reused the name.
+      await this.#refreshes.run(dataFolder);
+      if ((await listIfExists(disk, folder)).some(isDeletingMarker)) {
         const topicId = (await idFile(disk, folder).read()).value?.topicId ?? random.uuid();
         await fence.syncClaim();
         await this.#moveAside(fence, { name, topicId }, () => Promise.resolve());
@@ -563,7 +565,7 @@ export class FolderTopicStore {
         return !name.startsWith(".") && await this.#partitionsHave(folder, isOfLog) ? "no id" : null;
       }
       const entries = await disk.list(folder);
-      if (entries.some((entry) => entry.name === DELETING_NAME)) {
+      if (entries.some(isDeletingMarker)) {
         this.#deleting.add(name);
         return null;
       }
@@ -726,6 +728,10 @@ function partitionsOf(entries: readonly Entry[]): number[] {
 /** Matches the settings file, its copy and its temporary files. */
 function isConfig({ name }: Entry): boolean {
   return name.includes(CONFIG_NAME);
+}
+
+function isDeletingMarker({ name }: Entry): boolean {
+  return name === DELETING_NAME;
 }
 
 function isSegment({ name }: Entry): boolean {

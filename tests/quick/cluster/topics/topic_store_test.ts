@@ -1,16 +1,17 @@
 import assert from "node:assert/strict";
 import { silentLogger } from "../../../../lib/base/observability/logger.ts";
 import type { StoredTopic } from "../../../../lib/cluster/topics/topic_store.ts";
-import { DiskError } from "../../../../lib/volume/disk/disk.ts";
+import { type Disk, DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { LockingTopicStore } from "../../../support/brokers/cluster_state.ts";
+import { CachingDisk } from "../../../support/simulation/caching_disk.ts";
 import { batchOf, Bench, failing, produce, storageTest } from "../../storage/support.ts";
 
 const ids = ["11111111", "22222222", "33333333"].map((head) => `${head}-1111-4111-8111-111111111111`);
 
-function storeOn(bench: Bench, messages: string[] = []): LockingTopicStore {
+function storeOn(bench: Bench, messages: string[] = [], disk: Disk = bench.disk): LockingTopicStore {
   const note = (message: string, fields?: unknown) => messages.push(`${message} ${JSON.stringify(fields)}`);
   return new LockingTopicStore({
-    disk: bench.disk,
+    disk,
     dataFolder: bench.folder,
     clock: bench.clock,
     random: { next: () => 0.5, uuid: () => ids[2] },
@@ -172,3 +173,20 @@ storageTest("A topic creation fails completely if a sweep removes it as abandone
   await assert.rejects(store.createTopic(topic("t", { partitions: [0, 1, 2] })), DiskError);
   assert.deepEqual(await store.scan(), []);
 });
+
+storageTest(
+  "finishDeletion spares a new topic, although its machine has cached the deleted one's folder",
+  async (bench) => {
+    const [first, second] = [0, 1].map(() => storeOn(bench, [], new CachingDisk(bench.disk, bench.clock, 60_000)));
+    await first.createTopic(topic("t"));
+    Deno.writeTextFileSync(bench.path("t/.deleting"), "");
+    for (const store of [first, second]) assert.deepEqual(await store.scan(), []);
+    // The folder stays in `.deleted` for a while, as that of a topic that can be undeleted does.
+    bench.hooked.hook = failing("remove", /\.deleted\/t-[^/]+(\/\.deleting)?$/, "permission");
+    await first.finishDeletion("t");
+    await first.createTopic(topic("t", { topicId: ids[1] }));
+    await second.finishDeletion("t");
+    await Promise.all([first.settled(), second.settled()]);
+    assert.deepEqual((await storeOn(bench).scan()).map(({ topicId }) => topicId), [ids[1]]);
+  },
+);
