@@ -22,7 +22,7 @@ Deno.test("--config reads from stdin and other pipes, but a key store must be a 
   }
   await withFolder(async (folder) => {
     const flags = `--data ${folder} --listen SSL=127.0.0.1:0 --set ssl.keystore.location=/dev/stdin`;
-    assert.match(await shell(`echo | "$@" broker ${flags}`), /expected a regular file/);
+    assert.match(await shell(`echo | "$@" broker ${flags}`), /key store .* refuses .* any pipe or device/);
   });
 });
 
