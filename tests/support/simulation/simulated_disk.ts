@@ -96,6 +96,11 @@ export class SimulatedDisk implements Disk {
     this.writerId = `start${starts}`;
   }
 
+  /** The files themselves, for a test that changes them behind the backs of all processes. */
+  get volume(): Volume {
+    return this.#volume;
+  }
+
   get crashed(): boolean {
     return this.#crashed;
   }

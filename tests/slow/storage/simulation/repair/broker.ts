@@ -1,0 +1,162 @@
+/**
+ * A broker process that leads `t/0`, with the product's own takeover, healer, maintenance, backups and health. Only the
+ * controller is a stand-in, which gives a released partition back under the next leader epoch.
+ */
+
+import { BackupLeader } from "../../../../../lib/backup/backup_leader.ts";
+import { SharedProgress } from "../../../../../lib/backup/repository/progress.ts";
+import { StoreWork } from "../../../../../lib/backup/store_work.ts";
+import { onTicks } from "../../../../../lib/base/clock.ts";
+import { LimitHits } from "../../../../../lib/base/observability/limit_hits.ts";
+import type { Logger } from "../../../../../lib/base/observability/logger.ts";
+import { Healer } from "../../../../../lib/broker/backup/healer.ts";
+import { createDefaultTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
+import { BrokerHealth, type MonitoredNode } from "../../../../../lib/broker/health/broker_health.ts";
+import { logConfigLookup } from "../../../../../lib/broker/partitions/create_storage.ts";
+import { LogMaintenance } from "../../../../../lib/broker/partitions/log_maintenance.ts";
+import { verifyLog } from "../../../../../lib/broker/partitions/log_verification.ts";
+import type { Partition } from "../../../../../lib/broker/partitions/partition.ts";
+import type { Arrival } from "../../../../../lib/broker/partitions/partition_moves.ts";
+import { WalSweeper, type WalSweeperOptions } from "../../../../../lib/broker/partitions/wal_sweeper.ts";
+import { FULL_SIZES } from "../../../../../lib/config/memory_plan.ts";
+import { inlineCleaner } from "../../../../../lib/storage/compaction/cleaning_task.ts";
+import type { WalLog } from "../../../../../lib/storage/wal/wal_log.ts";
+import { WAL_LIMITS } from "../../../../../lib/storage/wal/write_ahead_log.ts";
+import { ignoreDiskError } from "../../../../../lib/volume/disk/disk.ts";
+import { TestBroker, type TestBrokerOptions } from "../../../../support/brokers/test_broker.ts";
+import type { ProcessGate } from "../../../../support/simulation/process_gate.ts";
+import type { SeededRandom } from "../../../../support/simulation/seeded_random.ts";
+
+const TICK_MS = 500;
+const UNTHROTTLED = { moved() {}, isDue: () => false, pause: () => Promise.resolve() };
+
+export interface RepairBrokerOptions {
+  readonly gate: ProcessGate;
+  readonly random: SeededRandom;
+  readonly logger: Logger;
+  readonly nodeId: number;
+  readonly settings: TestBrokerOptions["settings"];
+  /** Set if the partition moves here from a broker that was running. */
+  readonly arrival: Arrival | undefined;
+  nextEpoch(): number;
+}
+
+export class RepairBroker {
+  readonly #healer: Healer;
+  readonly #maintenance: LogMaintenance;
+  readonly #sweeper: WalSweeper;
+  readonly #backups: BackupLeader;
+  readonly #health: BrokerHealth;
+
+  private constructor(private readonly node: TestBroker, private readonly options: RepairBrokerOptions) {
+    const { storage, broker } = node;
+    const { platform, config, partitions, topics, topicStore, folders, dataFolder, guardedDisk } = storage;
+    const access = { environment: {}, timeoutMs: 1e9, sizes: FULL_SIZES.stores };
+    const stores = new StoreWork(platform, access);
+    this.#healer = new Healer({ ...platform, config, dataFolder, stores, partitions, suspects: storage.suspects });
+    this.#maintenance = new LogMaintenance({
+      ...platform,
+      config,
+      partitions,
+      session: broker.session,
+      cleaning: inlineCleaner(UNTHROTTLED),
+      logConfigOf: logConfigLookup(topics, config),
+      reloadSettings: () => Promise.resolve(),
+    });
+    const sweeping = { ...platform, ...storage, store: topicStore, dataFolders: [dataFolder] };
+    const membership = { ...storage.membership, record: { ...storage.membership.record, nodeId: options.nodeId } };
+    const brokers = { observations: () => [] };
+    this.#sweeper = new WalSweeper({ ...sweeping, membership, brokers } as unknown as WalSweeperOptions);
+    this.#backups = new BackupLeader({
+      ...platform,
+      config,
+      stores,
+      clusterId: storage.clusterId,
+      dataFolders: [dataFolder],
+      folders,
+      topicStore,
+      isBackupLeader: () => true,
+      snapshots: {
+        store: broker.snapshots.store,
+        take: (params) => broker.snapshots.take(params),
+        heal: (suspects) => {
+          for (const { offset } of suspects) if (offset >= 0) this.partition.openLog?.suspect(offset);
+          return this.#healer.heal(this.partition);
+        },
+      },
+    });
+    this.#health = new BrokerHealth(platform.clock, guardedDisk, Infinity, new LimitHits(platform.clock, platform.logger));
+    this.#health.joined({
+      membership: { ...membership, superseded: new Promise(() => {}), sinceRenewalMs: () => 0, lastLoss: null },
+      controller: { reportedProblems: [] },
+      assignment: {},
+      topics,
+      storage,
+      folders,
+      lostFiles: storage.lostFiles,
+      risks: [],
+      delegations: [],
+    } as unknown as MonitoredNode);
+    this.#health.serving();
+  }
+
+  /** Resolves when the broker has done what a start does by itself. */
+  static async start(options: RepairBrokerOptions): Promise<RepairBroker> {
+    const { gate: { disk, clock }, random, logger, nodeId, settings, arrival, nextEpoch } = options;
+    const epoch = nextEpoch();
+    const node = await TestBroker.open({ disk, clock, random, logger, nodeId, settings, epoch, shardKinds: [] });
+    if (node.broker.topics.get("t") === undefined) await createDefaultTopic(node.broker, "t");
+    const broker = new RepairBroker(node, options);
+    node.storage.membership.report.release = () => Promise.resolve(void node.storage.lead("t", 0, nextEpoch()));
+    onTicks(clock, TICK_MS, () => broker.#healer.run());
+    broker.#sweeper.start();
+    if (arrival === undefined) await broker.#sweeper.openDoubtful();
+    else await node.storage.lead("t", 0, epoch, { arrival }).opened();
+    return broker;
+  }
+
+  get partition(): Partition {
+    return this.node.storage.partitions.get("t", 0)!;
+  }
+
+  /** What `kaas health` would list. */
+  get problems(): string[] {
+    return this.#health.summary(true).problems.map(({ text }) => text);
+  }
+
+  /** Stands in for enough busy partitions to send small commits to the write-ahead log. */
+  crowdWal(): void {
+    const wal = this.node.storage.wals.in("data")!;
+    for (let id = -1; id >= -1 - WAL_LIMITS.fewLogs; id--) wal.admits({ id } as WalLog, false);
+  }
+
+  retain(): Promise<void> {
+    return this.#maintenance.enforceRetention();
+  }
+
+  compact(): Promise<void> {
+    return this.#maintenance.compact();
+  }
+
+  /** Resolves to whether the verification has reached its end. */
+  async verify(): Promise<boolean> {
+    const { gate: { disk }, random } = this.options;
+    const verifying = verifyLog(this.partition, { disk, random, paced: () => Promise.resolve() });
+    return await verifying.then(() => true).catch(ignoreDiskError) ?? false;
+  }
+
+  /** A backup may fail, as long as the log is damaged. */
+  async backUp(): Promise<void> {
+    await this.#backups.backUp(new SharedProgress()).catch((error) => {
+      if (error.name === "AssertionError" || error instanceof TypeError) throw error;
+    });
+  }
+
+  /** Resolves to what the next leader learns of a handover, or to undefined if the log did not close cleanly. */
+  async stop(): Promise<Arrival["handover"]> {
+    const { partition, partition: { openLog } } = this;
+    await this.node.storage.partitions.relinquishAll();
+    await this.#sweeper.closeWals();
+    return openLog?.ending === "clean" ? { syncedOffset: partition.syncedOffset! } : undefined;
+  }
+}

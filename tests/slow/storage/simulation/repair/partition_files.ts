@@ -1,0 +1,102 @@
+/** The files of the simulated partition, as the volume and the operator see and change them: without a broker. */
+
+import { parseSegmentFileName, type SegmentName } from "../../../../../lib/partition_state.ts";
+import { checkBatch, HEADER_BYTES, isControl, sizeInBytes } from "../../../../../lib/protocol/records/batch.ts";
+import { readEndTransactionMarker } from "../../../../../lib/protocol/records/control.ts";
+import { type BatchRecord, recordsOf } from "../../../../../lib/protocol/records/record.ts";
+import type { SimulatedDisk } from "../../../../support/simulation/simulated_disk.ts";
+import { FileNode, type FolderNode } from "../../../../support/simulation/simulated_volume.ts";
+
+export const FOLDER = "data/t/0";
+
+/** A batch with a valid CRC. */
+export interface IntactBatch {
+  readonly position: number;
+  /** See `Sent.id`. */
+  readonly ids: readonly number[];
+}
+
+const utf8 = new TextDecoder();
+
+export function idOf({ value }: BatchRecord): number {
+  return Number(utf8.decode(value!));
+}
+
+/** Finds the intact batches at any position of a file. */
+export function intactBatches(bytes: Uint8Array): IntactBatch[] {
+  const batches: IntactBatch[] = [];
+  for (let position = 0; position + HEADER_BYTES <= bytes.length; position++) {
+    if (bytes[position + 16] !== 2 || checkBatch(bytes, position) !== "whole") continue;
+    const batch = bytes.subarray(position, position + sizeInBytes(bytes, position));
+    const records = recordsOf(batch) as BatchRecord[];
+    const markerId = () => readEndTransactionMarker(batch)!.coordinatorEpoch;
+    batches.push({ position, ids: records.map(isControl(batch) ? markerId : idOf) });
+    position += batch.length - 1;
+  }
+  return batches;
+}
+
+export class PartitionFiles {
+  readonly #scanned = new WeakMap<FileNode, { readonly changes: number; readonly ids: readonly number[] }>();
+
+  /** @param disk returns the disk since the last power failure */
+  constructor(private readonly disk: () => SimulatedDisk) {}
+
+  get #folder(): FolderNode {
+    return this.disk().volume.find(FOLDER) as FolderNode;
+  }
+
+  get(name: string): FileNode | undefined {
+    return this.#folder.current.get(name) as FileNode | undefined;
+  }
+
+  /** Returns the names of all segments' files. */
+  names(): string[] {
+    return [...this.#folder.current.keys()].filter((name) => parseSegmentFileName(name) !== null).sort();
+  }
+
+  /** Returns the .log files, by epoch and base offset. */
+  logs(): (SegmentName & { readonly name: string })[] {
+    return this.names().filter((name) => name.endsWith(".log")).map((name) => ({
+      ...parseSegmentFileName(name)!,
+      name,
+    }));
+  }
+
+  /** Returns the IDs that are intact in a file. */
+  idsIn(file: FileNode): readonly number[] {
+    if (this.#scanned.get(file)?.changes !== file.changes) {
+      this.#scanned.set(file, { changes: file.changes, ids: intactBatches(file.bytes).flatMap(({ ids }) => ids) });
+    }
+    return this.#scanned.get(file)!.ids;
+  }
+
+  /** Returns the IDs that are intact in any file of records, whatever its name, unless that is a temporary file. */
+  allIds(folder = this.#folder, into = new Set<number>()): Set<number> {
+    for (const [name, node] of folder.current) {
+      if (node.kind === "folder") this.allIds(node, into);
+      else if (name.includes(".log") && !name.endsWith(".tmp")) { for (const id of this.idsIn(node)) into.add(id); }
+    }
+    return into;
+  }
+
+  remove(name: string): void {
+    this.disk().volume.unlink({ folder: this.#folder, name });
+    this.disk().volume.settle(this.#folder);
+  }
+
+  /** Renames a new file into place. */
+  put(name: string, bytes: Uint8Array): void {
+    const file = new FileNode();
+    this.overwrite(file, bytes);
+    this.disk().volume.link({ folder: this.#folder, name }, file);
+    this.disk().volume.settle(this.#folder);
+  }
+
+  /** Changes a file in place, so that open handles and hard links see the change. */
+  overwrite(file: FileNode, bytes: Uint8Array): void {
+    file.write(0, bytes);
+    file.truncate(bytes.length);
+    file.settle(file.changes);
+  }
+}
