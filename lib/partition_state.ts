@@ -4,7 +4,9 @@
  *
  *     <leader epoch, 8 hex>-<base offset, 20 decimal>.log   record batches; .index .timeindex .txnindex share the stem
  *     <stem>.remote                                         in place of a .log file that is in an object store
- *     <stem>.log.cut-<leader epoch>                         a tail or a dead segment that a takeover set aside
+ *     <stem>.log.cut-<number>                               what a takeover or a repair has taken out of the log
+ *     <stem>.log.unreadable                                 empty; a takeover has failed to read that file
+ *     <stem>.log.given-up                                   the same, and the next to fail sets the file aside
  *     <stem>.log.lost-<position>                            a crashed leader's last segment is lost; see LostSegment
  *     <leader epoch>-<node>-<manifest>-<WAL>-<log id>.wal   empty; the newest records may be in that write-ahead log
  *     <that name>.awaited-<base offset>                     that segment lacks records, because the WAL was damaged
@@ -118,7 +120,7 @@ export interface PartitionState {
   readonly sideFiles: readonly NamedFile[];
   /** Index files without a .log file. */
   readonly orphans: readonly NamedFile[];
-  /** Records that takeovers have saved outside the log. */
+  /** Records that takeovers and repairs have saved outside the log. */
   readonly cutAside: readonly NamedFile[];
   /** Temporary files, abandoned or still being written. */
   readonly temporaries: readonly NamedFile[];
@@ -210,9 +212,20 @@ export function isTemporaryName(name: string): boolean {
   return /^\..*\.[0-9a-zA-Z]+-[0-9a-z]+\.tmp$/.test(name);
 }
 
-/** Returns the name under which a takeover saves the dropped tail of a segment. */
-export function cutAsideName(logName: string, leaderEpoch: number): string {
-  return `${logName}.cut-${leaderEpoch}`;
+/** Returns the name that keeps what is taken out of a segment's file. @param number at least the leader epoch */
+export function cutAsideName(fileName: string, number: number): string {
+  return `${fileName}.cut-${number}`;
+}
+
+/** Returns the name that records a failure to read a segment's file, or a person's decision to do without that file. */
+export function unreadableName(fileName: string, state: "unreadable" | "given-up"): string {
+  return `${fileName}.${state}`;
+}
+
+/** The inverse of {@link unreadableName}. Returns null for any other name. */
+export function parseUnreadable(name: string): { readonly fileName: string; readonly isGivenUp: boolean } | null {
+  const [, fileName = "", state] = /^(.+)\.(unreadable|given-up)$/.exec(name) ?? [];
+  return parseSegmentFileName(fileName) && { fileName, isGivenUp: state === "given-up" };
 }
 
 /** Derives a partition's state from the files of its folder, given in any order. */
@@ -235,7 +248,7 @@ export function partitionStateOf(files: Iterable<NamedFile>): PartitionState {
     else if (parseWalPointer(file.name)) walPointers.push(parseWalPointer(file.name)!);
     else if (parseAwaitedWal(file.name)) awaitedWals.push(parseAwaitedWal(file.name)!);
     else if (isTemporaryName(file.name)) kept.temporaries.push(file);
-    else if (![BEGUN_NAME, GIVEN_UP_NAME].includes(file.name)) foreign.push(file.name);
+    else if (![BEGUN_NAME, GIVEN_UP_NAME].includes(file.name) && !parseUnreadable(file.name)) foreign.push(file.name);
   }
   const all = [...bySegment.values()];
   const hasRecords = ({ files }: SegmentFiles) => files.has("log") || files.has("remote");
@@ -303,7 +316,7 @@ function describe(segment: SegmentFiles, live: boolean, next: SegmentName | unde
 }
 
 function isCutAside(name: string): boolean {
-  const match = /^(.+\.log)\.cut-(0|[1-9][0-9]*)$/.exec(name);
+  const match = /^(.+)\.cut-(0|[1-9][0-9]*)$/.exec(name);
   return match !== null && parseSegmentFileName(match[1]) !== null;
 }
 

@@ -3,7 +3,7 @@
 import type { Random } from "../base/clock.ts";
 import { silentLogger } from "../base/observability/logger.ts";
 import { offsetsText } from "../base/offset_range.ts";
-import { givenUpFile, recordedLosses, unreadableLastSegment } from "../broker/partitions/lost_records.ts";
+import { recordedLosses, unreadableFiles } from "../broker/partitions/lost_records.ts";
 import { proposeClusterId, readClusterId, uuidText } from "../cluster/membership/cluster_id.ts";
 import {
   GROUP_SHARDS,
@@ -15,9 +15,10 @@ import {
 import { DataFolders, UnknownLocationError } from "../cluster/topics/data_folders.ts";
 import { assignedCounts, configFile, idFile } from "../cluster/topics/topic_store.ts";
 import { KEEP_RECORDS, overridesToJson } from "../config/topic_config.ts";
-import { SHARE_PREFIX } from "../partition_state.ts";
+import { GIVEN_UP_NAME, SHARE_PREFIX } from "../partition_state.ts";
 import { findJournalFiles, readState } from "../storage/journal/journal_files.ts";
 import { SHARE_WITNESS } from "../storage/log/share_store.ts";
+import { givenUpFile } from "../storage/side_files/given_up.ts";
 import { type PartitionFolder, readPartitionFolder } from "../storage/takeover/partition_folder.ts";
 import { folderOf, readIfExists, replaceFile } from "../volume/disk/atomic_replace.ts";
 import { type Disk, ignoreDiskError } from "../volume/disk/disk.ts";
@@ -177,13 +178,13 @@ async function lostRecords(disk: Disk, folders: DataFolders): Promise<Damage[]> 
   const damages: Damage[] = [];
   for await (const { partition, folder, isDeleted } of partitionsOf(disk, folders)) {
     if (isDeleted) continue;
-    const unreadable = await unreadableLastSegment(disk, folder);
-    if (unreadable !== undefined) {
+    for (const { path, giveUp } of await unreadableFiles(disk, folder)) {
       damages.push({
-        files: [unreadable.path],
-        effect: `${partition} cannot be opened while its last segment gives I/O errors. Repairing renames that file. ` +
-          "The partition then opens, and its records count as lost until you put a copy back or repair again.",
-        repair: unreadable.setAside,
+        files: [path],
+        effect: `${partition} cannot be opened while that file gives I/O errors. If they go on, repairing lets the ` +
+          "partition's broker rename the file. The partition then opens, and the file's records count as lost until " +
+          "you put a copy back or repair again.",
+        repair: giveUp,
       });
     }
     const offsets = await recordedLosses(disk, folder);
@@ -194,7 +195,7 @@ async function lostRecords(disk: Disk, folders: DataFolders): Promise<Damage[]> 
         `${partition} lacks ${offsetsText(offsets)}. If you have good copies of the segments, put them back and ` +
         "restart the partition's broker: the records then return. Repairing instead gives them up permanently, and " +
         "consumers skip the gaps.",
-      repair: () => givenUpFile(disk, folder).write(unfenced(disk), { offsets }),
+      repair: () => givenUpFile(disk, `${folder}/${GIVEN_UP_NAME}`).write(unfenced(disk), { offsets }),
     });
   }
   return damages;

@@ -5,12 +5,14 @@ import type { DataFolders } from "../cluster/topics/data_folders.ts";
 import { deletedFolderName } from "../cluster/topics/deleted_topics.ts";
 import { idFile, tombstoneOf } from "../cluster/topics/topic_store.ts";
 import { type AwaitedWal, awaitedWalName, partitionStateOf, pendingWalPointers } from "../partition_state.ts";
+import { givenUpFile } from "../storage/side_files/given_up.ts";
 import { examineAwaited, examinePending, type WalLoss } from "../storage/takeover/wal_examination.ts";
 import { allFilesOf, readSet, readWalFolder, setsOf } from "../storage/wal/wal_files.ts";
 import { WalReader } from "../storage/wal/wal_reader.ts";
 import { folderOf } from "../volume/disk/atomic_replace.ts";
 import type { Disk } from "../volume/disk/disk.ts";
 import { exists } from "../volume/disk/exists.ts";
+import { unfenced } from "../volume/disk/json_file.ts";
 import { listIfExists } from "../volume/disk/list_if_exists.ts";
 import { DELETED_FOLDER, WAL_FOLDER } from "../volume/layout.ts";
 import { type Damage, partitionsOf } from "./damage.ts";
@@ -89,9 +91,10 @@ function damageOf(disk: Disk, losses: readonly PartitionLoss[]): Damage {
 
 /** Marks the lost records as given up. The next takeover acts on the mark, since only a takeover changes segments. */
 async function giveUp(disk: Disk, losses: readonly PartitionLoss[]): Promise<void> {
-  for (const { folder, pointer } of losses) {
+  for (const { folder, pointer, gaps } of losses) {
     if (!isAwaited(pointer)) continue;
     const [from, to] = [false, true].map((isGivenUp) => `${folder}/${awaitedWalName({ ...pointer, isGivenUp })}`);
+    await givenUpFile(disk, from).write(unfenced(disk), { offsets: [...gaps] });
     await disk.rename(from, to);
     await disk.syncFolder(folder);
   }

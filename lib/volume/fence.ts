@@ -27,7 +27,7 @@ import { settleAll } from "../base/async/settle_all.ts";
 import { assert } from "../base/errors.ts";
 import { temporaryFileName } from "../partition_state.ts";
 import { type Replacement, writeSynced } from "./disk/atomic_replace.ts";
-import { type CopiedRange, copyInto } from "./disk/copy_file.ts";
+import { type CopiedRange, copyInto, linkOrCopy } from "./disk/copy_file.ts";
 import {
   type Disk,
   DiskError,
@@ -257,6 +257,11 @@ export class Fence implements AsyncDisposable {
   /** Replaces `path` by a part of `source`. Durable after {@link sync}. */
   copy(source: Pick<FileHandle, "read">, path: string, range: CopiedRange): Promise<void> {
     return this.write([path], (temporary) => copyInto(this.#disk, source, temporary, range));
+  }
+
+  /** Gives the file `from` the further name `path`; a copy on a volume without hard links. Durable after {@link sync}. */
+  link(from: string, path: string): Promise<void> {
+    return this.write([path], (temporary) => linkOrCopy(this.#disk, from, temporary));
   }
 
   /**

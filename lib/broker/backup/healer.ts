@@ -9,10 +9,12 @@ import { Backoff } from "../../base/async/retry.ts";
 import { type Clock, until } from "../../base/clock.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
 import { counter, type Metric } from "../../base/observability/metric.ts";
-import { intersection } from "../../base/offset_range.ts";
+import { intersection, type OffsetRange } from "../../base/offset_range.ts";
+import { GIVEN_UP_NAME } from "../../partition_state.ts";
 import { ignoreLost } from "../../storage/remote/object_store.ts";
+import { givenUpFile } from "../../storage/side_files/given_up.ts";
 import { type Disk, ignoreDiskError } from "../../volume/disk/disk.ts";
-import { givenUpFile, unreadableLastSegment } from "../partitions/lost_records.ts";
+import { unreadableFiles } from "../partitions/lost_records.ts";
 import type { Partition } from "../partitions/partition.ts";
 import type { Partitions } from "../partitions/partitions.ts";
 import { hasFreeSpace } from "./download_space.ts";
@@ -57,29 +59,35 @@ export class Healer {
   /** @throws {DiskError} */
   async #giveUpIfAsked(partition: Partition): Promise<void> {
     const { disk } = this.options;
-    const file = givenUpFile(disk, await partition.located());
+    const file = givenUpFile(disk, `${await partition.located()}/${GIVEN_UP_NAME}`);
     const asked = (await file.read()).value?.offsets;
     if (asked === undefined) return;
-    const pending = () => asked.flatMap((range) => intersection(partition.damage.lost, range));
-    for (const { firstOffset, endOffset } of pending()) {
-      for (const offset of [firstOffset, endOffset - 1]) partition.openLog?.suspect(offset);
-    }
-    if (pending().length > 0) await this.heal(partition, true);
-    // If files have changed, the next leader gives up what is still lost.
-    if (pending().length === 0) await disk.remove(file.path);
+    await this.#giveUp(partition, asked.flatMap((range) => intersection(partition.damage.lost, range)));
+    // After a change of the files, the next leader gives up what is still lost. After an error, this leader tries again.
+    if (partition.servingLog !== null && !this.#retries.has(partition)) await disk.remove(file.path);
   }
 
-  /** Resolves when the attempt has ended, or the partition is hung. A failure is logged, and tried again. */
-  async heal(partition: Partition, acceptsLosses = false): Promise<void> {
-    await partition.unlessHung(this.#healing.run(partition.folder, () => this.#attempt(partition, acceptsLosses)));
+  async #giveUp(partition: Partition, offsets: readonly OffsetRange[]): Promise<void> {
+    for (const range of offsets) partition.openLog?.suspect(range.firstOffset, range.endOffset);
+    await this.heal(partition, offsets);
   }
 
-  /** Lets a partition open without its last segment, if that is unreadable. @throws {DiskError} */
-  async #setUnreadableAside(partition: Partition): Promise<void> {
+  /**
+   * Resolves when the attempt has ended, or the partition is hung. A failure is logged, and tried again.
+   * @param givenUp the offsets that a person has decided to do without
+   */
+  async heal(partition: Partition, givenUp: readonly OffsetRange[] = []): Promise<void> {
+    await partition.unlessHung(this.#healing.run(partition.folder, () => this.#attempt(partition, givenUp)));
+  }
+
+  /** Gives up all that a partition lacks, and the files that keep it from opening, for `backup run --accept-data-loss`. */
+  async acceptLosses(partition: Partition): Promise<void> {
     const { disk, clock, partitions } = this.options;
-    const unreadable = await unreadableLastSegment(disk, await partition.located());
-    if (unreadable === undefined) return;
-    await unreadable.setAside();
+    await this.heal(partition);
+    if (partition.openLog !== null) return await this.#giveUp(partition, partition.damage.lost);
+    const unreadable = await partition.located().then((folder) => unreadableFiles(disk, folder)).catch(ignoreDiskError);
+    if (!unreadable?.length) return;
+    for (const { giveUp } of unreadable) await giveUp().catch(ignoreDiskError);
     await until(clock, async () => {
       const led = partitions.get(partition.topic, partition.index);
       await led?.opened();
@@ -87,16 +95,15 @@ export class Healer {
     }, REOPENING);
   }
 
-  async #attempt(partition: Partition, acceptsLosses: boolean): Promise<void> {
+  async #attempt(partition: Partition, givenUp: readonly OffsetRange[]): Promise<void> {
     const { disk, clock, config, logger, stores, suspects } = this.options;
     const named = { topic: partition.topic, partition: partition.index };
     if (partition.openLog === null) await partition.opened();
     suspects.delete(partition);
     const hasBackups = config.get("backup.url") !== null;
     try {
-      if (acceptsLosses && partition.openLog === null) await this.#setUnreadableAside(partition);
       const files = await partition.heal({
-        acceptsLosses,
+        givenUp,
         backups: () => hasBackups ? backedUpLogs(this.options, partition.topicId, partition.index) : [],
         storedExtent: (url, extent) => stores.extent(url, extent).catch(ignoreLost),
         hasFreeSpace: async (bytes) => await hasFreeSpace(disk, config, await partition.located(), bytes),

@@ -1,26 +1,26 @@
 /**
  * Finds out which offsets of the suspect segments are lost, and heals them from the latest backup, if there is one.
  *
- * A segment ends where the next begins, so a missing segment is damage at the end of the segment before it. The repair
- * is always the same: from the first damage on, the backup's segments are restored under their original names, and the
- * records written since the backup are appended to the last of them. That also undoes any compaction since the backup.
+ * The repair is always the same: from the first damage on, the backup's segments are restored under their original names,
+ * and the records written since the backup are appended to the last of them. That also undoes any compaction since the
+ * backup. Without a backup, a segment is rewritten without the offsets that a person has given up.
  *
  * The log serves while the new files are written, and refuses clients during these steps, each durable before the next:
  *
- * 1. Set the side files back to the backup's time. A crash leaves a longer scan and a longer compaction.
- * 2. Put the new files in place, last to first. Each hides the rest of the damaged file, so a crash leaves less damage.
+ * 1. Record the losses, and set the side files back to the backup's time. A crash leaves a longer scan.
+ * 2. Keep the old files under other names, and put the new files in place, last to first. Each hides the rest of the
+ *    damaged file, so a crash leaves less damage.
  * 3. Stall the log. The takeover under the next leader epoch rebuilds the state in memory from the files.
  *
- * Invariant: no offset that could be read before a healing is unreadable after it.
+ * Invariant: no offset that could be read before a healing is unreadable after it, unless a person has given it up.
  */
 
 import { basename } from "node:path";
 import type { ErrorCode } from "../../base/errors.ts";
 import { errorText } from "../../base/observability/logger.ts";
-import { difference, intersection, type OffsetRange, rangeOf, union } from "../../base/offset_range.ts";
-import { parseAwaitedWal, parseLostSegment, segmentFileName, stemOfFile } from "../../partition_state.ts";
+import { difference, intersection, type OffsetRange, rangeOf, rangesFrom } from "../../base/offset_range.ts";
+import { parseLostSegment, segmentFileName, stemOfFile } from "../../partition_state.ts";
 import { baseOffset, nextOffset, sizeInBytes } from "../../protocol/records/batch.ts";
-import type { Replacement } from "../../volume/disk/atomic_replace.ts";
 import { copyInto, readAt } from "../../volume/disk/copy_file.ts";
 import { DiskError, ignoreDiskError, ignoreNotFound } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";
@@ -33,17 +33,19 @@ import { blocksOf, concatenated, type Extent, hasBlocks, lengthOf, matchesExtent
 import { type Stub, stubFile } from "../remote/stub.ts";
 import { type AbortedTransaction, AbortedTransactions } from "../segment/aborted_transactions.ts";
 import type { ScanSource } from "../segment/batch_scan.ts";
-import { checkRecords, wholeSegment } from "../segment/record_check.ts";
+import { checkRecords, isBadSector, pastBadSectors, wholeSegment } from "../segment/record_check.ts";
 import { salvage } from "../segment/salvage.ts";
 import type { Segment } from "../segment/segment.ts";
 import {
   type CleanerCheckpoint,
-  cleanerCheckpointFile,
   readCleanerCheckpoint,
+  writeCleanerCheckpoint,
 } from "../side_files/cleaner_checkpoint.ts";
 import { snapshotFile } from "../side_files/producer_snapshot.ts";
-import { checkpointFile, readCheckpoint } from "../side_files/recovery_checkpoint.ts";
+import { checkpointFile, readCheckpoint, type RecoveryCheckpoint } from "../side_files/recovery_checkpoint.ts";
 import { readPartitionFolder } from "../takeover/partition_folder.ts";
+import { stopAwaitingSegment } from "../takeover/returned_records.ts";
+import { keepSegment } from "../takeover/set_aside.ts";
 import { type BoundedSegment, boundedSegments, type LogImage } from "./log_image.ts";
 
 /** A log in a backup. Methods resolve to undefined for a lost object, and throw `StoreError` for other failures. */
@@ -58,8 +60,8 @@ export interface BackedUpLog {
 export interface HealingOptions {
   /** Yields the log in the latest backup, and then in earlier backups as long as objects turn out to be lost. */
   backups(): AsyncIterable<BackedUpLog> | Iterable<BackedUpLog>;
-  /** Whether a person has decided to give up the records that no backup has; see `segment/salvage.ts`. */
-  readonly acceptsLosses?: boolean;
+  /** The offsets that a person has decided to do without, unless a backup has them; see `segment/salvage.ts`. */
+  readonly givenUp?: readonly OffsetRange[];
   /** Reads from the repository at `url`. Resolves to undefined if the object is lost. */
   storedExtent(url: string, extent: Extent): Promise<Uint8Array | undefined>;
   hasFreeSpace(bytes: number): Promise<boolean>;
@@ -67,11 +69,11 @@ export interface HealingOptions {
 
 /** An offset range to heal, and its data on the volume: a sealed segment, or the offsets before the first segment. */
 interface Region extends OffsetRange {
-  /** Holds the latest error from reading `file`, if any. Later reads update the array. */
-  readonly readErrors?: readonly DiskError[];
+  /** Set if the gaps may be due to an error that passes. */
+  readonly readError?: DiskError | undefined;
   readonly segment?: Segment;
   readonly gaps: readonly OffsetRange[];
-  /** The .log file; empty if there is none. */
+  /** The .log file, with zeros for bad sectors; empty if there is no file. */
   readonly file: ScanSource;
   readonly fileBytes: number;
   /** The position in the file of the first record that was appended after the backup. */
@@ -82,9 +84,10 @@ interface Region extends OffsetRange {
 interface HealedSegment {
   /** The path of the segment's files, without a suffix. */
   readonly stemPath: string;
-  /** Creates the .log file, with durable content. */
-  write(path: TemporaryPath): Promise<unknown>;
+  /** Creates the .log file, with durable content. Calls `onGap` for the offsets that the file lacks. */
+  write(path: TemporaryPath, onGap: (gap: OffsetRange) => void): Promise<unknown>;
   readonly sizeBytes: number;
+  /** The offsets that the file may lack. */
   readonly gaps: readonly OffsetRange[];
   /** Whether every block of the backed-up segment was found intact, on the volume or in the object store. */
   readonly isCopyWhole: boolean;
@@ -102,16 +105,21 @@ const NO_FILE = { file: { read: () => Promise.resolve(0) }, fileBytes: 0, younge
  */
 export async function heal(parts: SegmentChangeParts, options: HealingOptions): Promise<string[]> {
   const { state, state: { damage } } = parts;
-  if (damage.suspects.size === 0 || state.refusal() !== null) return [];
+  const suspected = damage.offsets("suspect");
+  if (suspected.length === 0 || state.refusal() !== null) return [];
   try {
     await state.loadSegments();
-    const suspects = new Set(damage.suspects);
+    const suspects = new Set(state.segments.all.filter((segment) => damage.has("suspect", segment)));
     if (suspects.has(state.active)) await parts.roll();
     await parts.exclusively(({ flush }) => flush());
     const healing = await planHealing(parts, suspects, options);
     const healed = await healing.apply();
-    if (healing.readError !== undefined && !healing.helps) throw healing.readError;
-    for (const segment of suspects) damage.suspects.delete(segment);
+    if (state.refusal() === null) {
+      if (healing.readError !== undefined) throw healing.readError;
+      // A transaction's outcome may be lost too, and health should say so before a consumer meets it.
+      for (const segment of suspects) if (state.segments.has(segment)) await parts.indexing.aborted(segment);
+    }
+    damage.remove("suspect", [...suspected, ...Array.from(suspects, rangeOf)]);
     damage.healingFailure = null;
     return healed;
   } catch (error) {
@@ -139,7 +147,7 @@ async function planHealing(
     if (healing.helps) return healing;
   }
   const withoutBackup = new Healing(parts, undefined, cleaner, options);
-  return options.acceptsLosses ? await withoutBackup.planSalvage(suspects) : healing ?? withoutBackup.plan(suspects);
+  return options.givenUp?.length ? await withoutBackup.planSalvage(suspects) : healing ?? withoutBackup.plan(suspects);
 }
 
 class Healing {
@@ -192,11 +200,12 @@ class Healing {
     const { live } = (await readPartitionFolder(state.disk, state.folder)).state;
     // A file that has been put back is not given up.
     this.#haveFilesChanged = live.some(({ baseOffset }) =>
-      state.damage.isLost(baseOffset) && state.segments.floor(baseOffset).baseOffset !== baseOffset &&
+      state.damage.next("lost", baseOffset) === baseOffset && state.segments.floor(baseOffset).baseOffset !== baseOffset &&
       baseOffset >= state.manifest.logStartOffset
     );
     if (this.#haveFilesChanged) return this;
-    await exclusively((rolling) => deleteRecords(state, sync, state.segments.first.baseOffset, rolling));
+    const front = { firstOffset: state.manifest.logStartOffset, endOffset: state.segments.first.baseOffset };
+    if (this.#isGivenUp([front])) await exclusively((rolling) => deleteRecords(state, sync, front.endOffset, rolling));
     for (const segment of state.segments.all.filter((one) => suspects.has(one) && sync.isFinished(one))) {
       const region = await this.#examine(segment);
       const stub = segment.isRemote ? (await stubFile(state.disk, segment.stubPath).read()).value : undefined;
@@ -204,19 +213,23 @@ class Healing {
         await this.options.storedExtent(stub!.url, extent) ?? new Uint8Array(extent.length);
       const source = stub ? concatenated(stub.extents, load) : region.file;
       const sourceBytes = stub ? lengthOf(stub.extents) : region.fileBytes;
-      const { gaps } = stub ? await checkRecords(source, wholeSegment(segment, sourceBytes)) : region;
+      const { gaps } = stub ? await checkRecords(source, { ...wholeSegment(segment, sourceBytes), onCorrected() {} }) : region;
       this.#noteGaps(region, gaps);
-      if (gaps.length === 0) continue;
-      this.#resolved.push(...gaps);
-      for (const gap of gaps) state.logger.warn("discarding damaged records", { folder: state.folder, ...gap });
+      const served = rangesFrom(gaps, state.logStartOffset);
+      if (served.length === 0 || this.#haveFilesChanged) continue;
+      if (!this.#isGivenUp(served)) {
+        this.readError ??= region.readError;
+        continue;
+      }
+      this.#resolved.push(...served);
       await indexing.aborted(segment);
       const damaged = { segment, source, sourceBytes, aborted: segment.aborted!.entries() };
       this.#replaced.push(segment);
       this.#healed.push({
         stemPath: stemOfFile(segment.logPath),
-        write: async (path) => await salvage(damaged, await state.disk.open(path, "create")),
+        write: async (path, onGap) => await salvage({ ...damaged, onGap }, await state.disk.open(path, "create")),
         sizeBytes: sourceBytes,
-        gaps: [],
+        gaps,
         isCopyWhole: false,
         stub: undefined,
         aborted: segment.aborted,
@@ -225,10 +238,14 @@ class Healing {
     return this;
   }
 
+  #isGivenUp(ranges: readonly OffsetRange[]): boolean {
+    return difference(ranges, this.options.givenUp ?? []).length === 0;
+  }
+
   /** Carries the plan out. Resolves to the paths of the segments that have got records from the backup. */
   async apply(): Promise<string[]> {
     const { damage, logger, fence, folder } = this.#state;
-    const message = damage.hasBackup ? "damaged records are not in the backup" : "synced records are damaged";
+    const message = damage.backup ? "damaged records are not in the backup" : "synced records are damaged";
     for (const range of this.#remaining) logger.error(message, { folder, ...range });
     if (this.#haveFilesChanged && !this.helps) this.#state.stall("healed", "segments were put back or removed");
     if (!this.helps) return [];
@@ -238,7 +255,10 @@ class Healing {
         if (!await this.options.hasFreeSpace(healed.sizeBytes)) throw new DiskError("no-space", "heal", folder);
         const temporary = fence.temporaryFor(segmentFileName(healed.stemPath, "log"));
         temporaries.set(healed, temporary);
-        await healed.write(temporary);
+        await healed.write(temporary, (gap) => {
+          // A read has failed that succeeded when the plan was made.
+          if (difference([gap], healed.gaps).length > 0) throw new DiskError("io", "read", segmentFileName(healed.stemPath, "log"));
+        });
       }
       await this.parts.exclusively(({ flush }) => this.#install(temporaries, flush));
     } finally {
@@ -267,27 +287,23 @@ class Healing {
       const gaps = intersection([...stub?.records?.gaps ?? [], { firstOffset: stubEnd, endOffset: Infinity }], offsets);
       return { ...offsets, ...NO_FILE, segment, gaps };
     }
-    const readErrors: DiskError[] = [];
-    // A person who accepts the loss has decided that a read error is not going to pass.
-    const { acceptsLosses } = this.options;
+    let readError: DiskError | undefined;
     const fileBytes = await segment.lend(() => currentSize(this.#state, segment.logPath)).catch((error) => {
       if (!isBadSector(error)) throw error;
-      if (!acceptsLosses) readErrors[0] = error;
+      readError = error;
       return 0;
     });
-    this.#haveFilesChanged ||= fileBytes === undefined;
-    if (!fileBytes) return { ...offsets, ...NO_FILE, segment, gaps: [offsets], readErrors };
+    this.#haveFilesChanged ||= fileBytes === undefined && segment.sizeBytes > 0;
+    if (!fileBytes) return { ...offsets, ...NO_FILE, segment, gaps: [offsets], readError };
     const read: ScanSource["read"] = (at, into) => segment.lend(() => readAt(disk, segment.logPath, at, into));
-    const file: ScanSource = acceptsLosses
-      ? pastBadSectors({ read })
-      : { read: (at, into) => read(at, into).catch((error) => Promise.reject(readErrors[0] = error)) };
+    const file = pastBadSectors({ read }, (error) => readError = error);
     const backupEnd = this.backup?.image.logEndOffset ?? 0;
     let youngerPosition = 0;
-    const { gaps } = await checkRecords(pastBadSectors(file), wholeSegment(segment, fileBytes), (bytes, start, at) => {
+    const { gaps } = await checkRecords(file, { ...wholeSegment(segment, fileBytes), onCorrected() {} }, (bytes, start, at) => {
       if (nextOffset(bytes, start) <= backupEnd) youngerPosition = at + sizeInBytes(bytes, start);
       else if (baseOffset(bytes, start) === backupEnd) youngerPosition = at;
     });
-    return { ...offsets, segment, gaps, file, fileBytes, youngerPosition, readErrors };
+    return { ...offsets, segment, gaps, file, fileBytes, youngerPosition, readError };
   }
 
   /** Plans to restore a region if that repairs something and loses no readable offset. Records the remaining gaps. */
@@ -311,23 +327,23 @@ class Healing {
     const isBetter = difference(gapsAfter, gaps).length === 0 &&
       (undoesChange || difference(gaps, gapsAfter).length > 0);
     const remaining = isBetter ? gapsAfter : gaps;
-    // The read error may be transient. Leave the region as it is, rather than drop its records.
-    if (remaining.length > 0 && region.readErrors?.length) return void (this.readError = region.readErrors[0]);
+    // The read error may pass. Leave the region as it is, rather than drop its records.
+    if (region.readError && !this.#isGivenUp(remaining)) return void (this.readError = region.readError);
     if (isBetter) this.#healed.push(...healed);
     if (isBetter && segment) this.#replaced.push(segment);
     this.#resolved.push(...difference(gaps, remaining));
     this.#remaining.push(...remaining);
   }
 
-  /** Replaces what the log knows of the losses in a region. */
-  #noteGaps({ segment, ...region }: Region, gaps: readonly OffsetRange[]): void {
+  /** Records the gaps of a region. If lost offsets can be read again, a takeover has to rebuild what derives from them. */
+  #noteGaps({ segment, readError, ...region }: Region, gaps: readonly OffsetRange[]): void {
     const { damage, logStartOffset } = this.#state;
-    const readable = difference(intersection([region], { firstOffset: logStartOffset, endOffset: Infinity }), gaps);
-    const lost = difference(damage.lost, readable);
-    const hasReturned = difference(damage.lost, lost).length > 0 && !segment?.isRemote && !damage.healingFailure;
-    this.#haveFilesChanged ||= hasReturned;
-    damage.lost = union([...hasReturned ? damage.lost : lost, ...gaps]);
-    if (segment) segment.isDamaged = gaps.length > 0;
+    const readable = difference(rangesFrom([region], logStartOffset), gaps);
+    // A takeover does not read remote segments.
+    if (segment?.isRemote) damage.remove("lost", readable);
+    this.#haveFilesChanged ||= readable.some((range) => damage.next("lost", range.firstOffset) < range.endOffset);
+    damage.remove("unreadable", [region]);
+    damage.add(readError ? "unreadable" : "lost", gaps);
   }
 
   /** Returns the backup's segments that fit into a region, by their offsets and by their leader epochs. */
@@ -347,7 +363,7 @@ class Healing {
       if (baseOffset !== segment?.baseOffset) return baseOffset;
       const blocks = blocksOf((await this.backup!.stub(stem))?.extents ?? []);
       const inFile = blocks.filter(({ start, length }) => start + length <= fileBytes);
-      if (!await hasBlocks(pastBadSectors(file), inFile)) return baseOffset;
+      if (!await hasBlocks(file, inFile)) return baseOffset;
     }
     return Infinity;
   }
@@ -360,17 +376,13 @@ class Healing {
     const blocks = blocksOf(stub?.extents ?? []);
     const hasName = copy.baseOffset === region.segment?.baseOffset;
     const lostBlocks = new Set<Extent>();
-    let isChecked = false;
     const stored = concatenated(blocks, async (block) => {
       if (state.refusal() !== null) throw new DiskError("closed", "heal", state.folder);
       const local = new Uint8Array(block.length);
-      if (hasName) {
-        await (isChecked && lostBlocks.has(block) ? region.file : pastBadSectors(region.file)).read(block.start, local);
-      }
+      if (hasName) await region.file.read(block.start, local);
       if (matchesExtent(block, local) || lostBlocks.has(block)) return local;
       const remote = await backup.extent(block);
       if (remote !== undefined) return remote;
-      if (isChecked) throw new DiskError("io", "download", block.key);
       lostBlocks.add(block);
       return local;
     });
@@ -389,13 +401,16 @@ class Healing {
       },
     };
     const sizeBytes = storedBytes + youngerBytes;
-    const { gaps } = await checkRecords(content, wholeSegment({ baseOffset: copy.baseOffset, endOffset }, sizeBytes));
-    isChecked = true;
+    const range = { ...wholeSegment({ baseOffset: copy.baseOffset, endOffset }, sizeBytes), onCorrected() {} };
+    const { gaps } = await checkRecords(content, range);
     const isCopyWhole = stub !== undefined && lostBlocks.size === 0;
     const staysRemote = isTiered(state.config) && isCopyWhole && youngerBytes === 0 && stub.tiered !== undefined;
     return {
       stemPath: `${state.folder}/${copy.stem}`,
-      write: (path) => copyInto(state.disk, content, path, { end: sizeBytes }),
+      async write(path, onGap) {
+        await copyInto(state.disk, content, path, { end: sizeBytes });
+        await checkRecords({ read: (at, into) => readAt(state.disk, path, at, into) }, { ...range, onGap });
+      },
       sizeBytes,
       gaps,
       isCopyWhole,
@@ -423,6 +438,7 @@ class Healing {
     }
     state.isHealing = true;
     try {
+      if (this.backup === undefined) state.damage.add("given-up", this.#resolved);
       await sync.checkpoint(flush);
       for (const segment of this.#replaced) {
         segment.isReplaced = true;
@@ -430,9 +446,7 @@ class Healing {
       }
       await sync.exclusively(async () => {
         if (state.stalled !== null) return;
-        await this.#stopAwaiting();
-        await state.fence.replace(await this.#sideFiles());
-        for (const healed of this.#healed.toReversed()) await putInPlace(state, healed, temporaries.get(healed));
+        await this.#replaceFiles(temporaries);
         state.stall("healed", "segments were healed from the backup");
       });
       if (state.stalled?.kind !== "healed") throw new DiskError("closed", "heal", state.folder);
@@ -442,69 +456,66 @@ class Healing {
     }
   }
 
-  /**
-   * Stops awaiting damaged WALs for salvaged segments, whose files no longer have gaps for the lost records. Stops
-   * awaiting a lost segment if the backup restores it, since that copy must not be taken for the whole segment.
-   */
-  async #stopAwaiting(): Promise<void> {
-    const { disk, fence, folder } = this.#state;
-    const isSalvaged = (name: string) =>
-      this.#replaced.some(({ baseOffset }) => baseOffset === parseAwaitedWal(name)?.baseOffset);
-    const isRestored = (name: string) =>
-      this.#resolved.some(({ endOffset }) => endOffset > (parseLostSegment(name)?.baseOffset ?? Infinity));
-    const names = (await disk.list(folder)).map(({ name }) => name).filter(this.backup ? isRestored : isSalvaged);
-    await fence.remove(names.map((name) => `${folder}/${name}`));
+  async #replaceFiles(temporaries: ReadonlyMap<HealedSegment, TemporaryPath>): Promise<void> {
+    const state = this.#state;
+    const { disk, fence, folder, damage, logger } = state;
+    const { value: former } = await readCheckpoint(disk, folder);
+    if (former === undefined) throw new DiskError("io", "write the checkpoint of", folder);
+    const newFiles = this.#healed.map(({ stemPath }) => [basename(segmentFileName(stemPath, "log")), 0] as const);
+    const checkpoint: RecoveryCheckpoint = { ...former, sealedSizes: new Map([...former.sealedSizes ?? [], ...newFiles]) };
+    await fence.replace([checkpointFile(folder, checkpoint)]);
+    const hasProducerState = await this.#setSideFilesBack();
+    const names = (await disk.list(folder)).map(({ name }) => name);
+    // A backup's copy of a lost segment must not be taken for the whole segment.
+    for (const name of this.backup ? names : []) {
+      const { baseOffset = Infinity } = parseLostSegment(name) ?? {};
+      if (this.#resolved.some(({ endOffset }) => endOffset > baseOffset)) await stopAwaitingSegment(state, name);
+    }
+    for (const healed of this.#healed.toReversed()) await putInPlace(state, healed, temporaries.get(healed));
+    if (this.backup === undefined) {
+      for (const gap of this.#resolved) logger.warn("discarding damaged records", { folder, ...gap });
+    }
+    // The takeover would otherwise find that the records have returned, and read the whole log for the producer state.
+    const lost = difference(damage.unavailable, this.#resolved);
+    if (hasProducerState) await fence.replace([checkpointFile(folder, { ...checkpoint, lost })]);
   }
 
-  async #sideFiles(): Promise<Replacement[]> {
-    const { disk, folder, segments, logStartOffset, damage } = this.#state;
-    const lost = difference(damage.lost, this.#resolved);
-    const files: Replacement[] = [];
-    const { value: checkpoint } = await readCheckpoint(disk, folder);
-    if (checkpoint) {
-      const stillDamaged = this.#healed.filter(({ gaps }) => gaps.length > 0).map(({ stemPath }) =>
-        segmentFileName(stemPath, "log")
-      );
-      const others = segments.all.filter((one) => one.isDamaged && !one.isReplaced).map(({ logPath }) => logPath);
-      const damaged = [...stillDamaged, ...others].map((path) => basename(path));
-      files.push(checkpointFile(folder, { ...checkpoint, sealedSizes: undefined, damaged, lost }));
-    }
-    if (this.backup === undefined) return files;
-    const { logEndOffset: offset, producers, undecided, cleaner: formerCleaner } = this.backup.image;
-    const cleanedUpTo = this.cleaner?.cleanedUpTo ?? 0;
+  /** Sets the side files back to the backup's time. Resolves to whether that includes the producer state. */
+  async #setSideFilesBack(): Promise<boolean> {
+    if (this.backup === undefined) return false;
+    const { fence, folder, segments, logStartOffset } = this.#state;
+    const { logEndOffset: offset, producers, undecided, cleaner: formerCleaner, beyondRepair = [] } = this.backup.image;
     if (this.cleaner) {
       const horizonMs = formerCleaner?.horizonMs ?? this.cleaner.horizonMs;
-      files.push(
-        cleanerCheckpointFile(folder, { ...this.cleaner, cleanedUpTo: formerCleaner?.cleanedUpTo ?? 0, horizonMs }),
-      );
+      await writeCleanerCheckpoint(fence, { ...this.cleaner, cleanedUpTo: formerCleaner?.cleanedUpTo ?? 0, horizonMs });
     }
     // The current producer state may be wrong, if it was rebuilt from the damaged log. Go back to the backup's producer
     // state, provided that all batches since the backup still exist and can be replayed.
-    const isReplayable = Math.max(logStartOffset, cleanedUpTo) <= offset &&
-      lost.every(({ endOffset }) => endOffset <= offset);
-    if (isReplayable) {
-      const abortedIn = segments.all.filter(({ mayHaveAborted }) => mayHaveAborted).map(({ baseOffset }) => baseOffset);
-      files.push(snapshotFile(folder, { entries: () => producers, undecided }, { offset, abortedIn }));
-    }
-    return files;
+    const lacked = [...difference(this.#state.damage.unavailable, this.#resolved), ...this.#state.damage.offsets("given-up")];
+    const isReplayable = Math.max(logStartOffset, this.cleaner?.cleanedUpTo ?? 0) <= offset &&
+      lacked.every(({ endOffset }) => endOffset <= offset) && beyondRepair.length === 0;
+    if (!isReplayable) return false;
+    const abortedIn = segments.all.filter(({ mayHaveAborted }) => mayHaveAborted).map(({ baseOffset }) => baseOffset);
+    await fence.replace([snapshotFile(folder, { entries: () => producers, undecided }, { offset, abortedIn })]);
+    return true;
   }
 }
 
 async function putInPlace(
-  { disk, fence }: LogState,
+  state: LogState,
   { stemPath, stub, aborted }: HealedSegment,
   temporary: TemporaryPath | undefined,
 ): Promise<void> {
   const abortedPath = segmentFileName(stemPath, "txnindex");
-  await fence.remove([segmentFileName(stemPath, "index"), segmentFileName(stemPath, "timeindex")]);
+  const { disk, fence } = state;
+  await keepSegment(state, stemPath);
   // If the aborted transactions are unknown, write an empty .txnindex. It lacks a CRC, so it is rebuilt from the log.
   const bytes = aborted?.encode() ?? new Uint8Array(0);
   if (aborted?.count !== 0 || await exists(disk, abortedPath)) await fence.put([{ path: abortedPath, bytes }]);
   await fence.sync();
   if (stub) await stubFile(disk, segmentFileName(stemPath, "remote")).write(fence, stub);
-  else {await fence.install([{ temporary: temporary!, path: segmentFileName(stemPath, "log") }]).then(() =>
-      fence.sync()
-    );}
+  else await fence.install([{ temporary: temporary!, path: segmentFileName(stemPath, "log") }]);
+  await fence.sync();
   await fence.remove([segmentFileName(stemPath, stub ? "log" : "remote")]);
   await fence.sync();
 }
@@ -513,20 +524,4 @@ async function putInPlace(
 async function currentSize({ fence }: LogState, path: string): Promise<number | undefined> {
   const file = await fence.open(path, "read").catch(ignoreNotFound);
   return await file?.size().finally(() => file.close());
-}
-
-/** File systems with checksums report corrupt blocks as EIO. */
-function isBadSector(error: unknown): error is DiskError {
-  return error instanceof DiskError && error.kind === "io";
-}
-
-/** Reads zeros in place of bad sectors. */
-function pastBadSectors(file: ScanSource): ScanSource {
-  return {
-    read: (position, into) =>
-      file.read(position, into).catch((error) => {
-        if (!isBadSector(error)) throw error;
-        return into.fill(0).length;
-      }),
-  };
 }

@@ -1,7 +1,7 @@
 /** A log's end at one moment. Appends continue, but no segment is removed or replaced until the cut is disposed of. */
 
 import { ErrorCode } from "../../base/errors.ts";
-import { difference, rangeOf } from "../../base/offset_range.ts";
+import { difference, rangeOf, union } from "../../base/offset_range.ts";
 import { CLEANER_CHECKPOINT_NAME, segmentStem, stemOfFile } from "../../partition_state.ts";
 import { DiskError, isGone } from "../../volume/disk/disk.ts";
 import { LogState } from "../log/log_state.ts";
@@ -30,7 +30,7 @@ type KeepFile = (name: string) => Promise<void>;
 export class LogCut implements Disposable {
   /** A change token, like an ETag: if two cuts of a partition have equal versions, `image` describes the same log. */
   readonly version: string;
-  readonly #end: Pick<LogImage, "epoch" | "logEndOffset" | "producers" | "undecided">;
+  readonly #end: Pick<LogImage, "epoch" | "logEndOffset" | "producers">;
   readonly #shares: Promise<Iterable<StoredShare> | null>;
   readonly #active: Segment;
   readonly #activeBytes: number;
@@ -48,7 +48,6 @@ export class LogCut implements Disposable {
         producers.entries(),
         (one) => ({ ...one, window: one.window.map((batch) => ({ ...batch })) }),
       ),
-      undecided: [...producers.undecided],
     };
     this.#active = active;
     this.#activeBytes = active.sizeBytes;
@@ -60,7 +59,7 @@ export class LogCut implements Disposable {
 
   /** Makes the log durable up to the cut, and calls `keep` for each file of the image. @throws {DiskError} */
   async image(keep: KeepFile): Promise<LogImage> {
-    const { state, state: { disk, fence, folder }, sync, flush } = this.parts;
+    const { state, state: { disk, fence, folder, damage }, sync, flush } = this.parts;
     await this.#pinned.promise;
     await state.loadSegments();
     if (await flush() !== ErrorCode.NONE) throw new DiskError("io", "sync", folder);
@@ -68,7 +67,13 @@ export class LogCut implements Disposable {
     if (shares === null) throw new DiskError("io", "read the share state of", folder);
     const { logEndOffset } = this.#end;
     const logStartOffset = Math.min(state.manifest.logStartOffset, logEndOffset);
-    const live = state.segments.all.filter((one) => one.baseOffset < logEndOffset && one.endOffset > logStartOffset);
+    const all = state.segments.all.filter((one) => one.baseOffset < logEndOffset && one.endOffset > logStartOffset);
+    // A missing segment becomes a gap at the end of the segment before it. The copy lacks its aborted transactions.
+    const missing = all.filter((one) => one.sizeBytes === 0 && one.aborted !== null && damage.has("lost", one));
+    const unlisted = missing.flatMap(({ aborted, baseOffset, endOffset }) =>
+      aborted!.entries().filter((one) => one.firstOffset < baseOffset).map(({ firstOffset }) => ({ firstOffset, endOffset }))
+    );
+    const live = all.filter((one) => !missing.includes(one));
     await sync.exclusively(async () => {
       for (const segment of live) if (segment.abortedChanged) await segment.saveAborted(fence);
     });
@@ -82,14 +87,13 @@ export class LogCut implements Disposable {
     // Check that this broker still leads: a new leader may have replaced the files that were just kept.
     await fence.check();
     if (state.phase === "closed" || state.isHealing) throw new DiskError("closed", "list", folder);
-    const { lost, suspects } = state.damage;
     // The offsets before the first segment are examined together with that segment.
-    const front = suspects.has(state.segments.first)
-      ? [{ firstOffset: 0, endOffset: state.segments.first.baseOffset }]
-      : [];
-    const beyondRepair = difference(lost, [...front, ...Array.from(suspects, rangeOf)]);
+    const suspects = state.segments.all.filter((one) => damage.has("suspect", one));
+    const front = suspects[0] === state.segments.first ? [{ firstOffset: 0, endOffset: suspects[0].baseOffset }] : [];
+    const beyondRepair = difference(damage.unavailable, [...front, ...suspects.map(rangeOf)]);
     return {
       ...this.#end,
+      undecided: union([...state.producers.undecided, ...unlisted]),
       logStartOffset,
       segments,
       shares: [...shares],
@@ -99,11 +103,16 @@ export class LogCut implements Disposable {
   }
 
   async #imageOf(segment: Segment, names: readonly string[], keep: KeepFile): Promise<SegmentImage> {
-    const { epoch, baseOffset, isDamaged, mayHaveAborted } = segment;
+    const { damage } = this.parts.state;
+    const { epoch, baseOffset, endOffset, mayHaveAborted } = segment;
+    const precedesLoss = damage.next("lost", endOffset) === endOffset;
+    const isDamaged = damage.isDamaged(segment);
     const isGrowing = segment === this.#active;
-    const bytes = isGrowing ? this.#activeBytes : segment.sizeBytes;
+    // Leave out what a deposed leader has written to the offsets of a missing segment.
+    const sealedBytes = Math.min(segment.sizeBytes, (precedesLoss && segment.listed.bytes) || Infinity);
+    const bytes = isGrowing ? this.#activeBytes : sealedBytes;
     if (names.every((name) => name.endsWith("index"))) {
-      this.parts.state.damage.suspect(segment);
+      damage.suspect(segment);
       throw new DiskError("not-found", "link", segment.logPath);
     }
     const files = isGrowing || bytes <= SMALL_SEGMENT_BYTES ? names.filter((name) => !isIndexName(name)) : names;

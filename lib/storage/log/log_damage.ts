@@ -1,6 +1,6 @@
-/** What a log knows of its damage. Reads and scans report here, and `image/healing.ts` examines the segments. */
+/** What a log knows of its damage. `docs/internals/lost-records.md` says who finds each kind, and what ends it. */
 
-import { contains, type OffsetRange, union } from "../../base/offset_range.ts";
+import { difference, type OffsetRange, union } from "../../base/offset_range.ts";
 import type { Segment } from "../segment/segment.ts";
 
 /** How a log is connected to the backups of its cluster. */
@@ -17,41 +17,80 @@ export interface DamageOptions {
   onSuspect?(): void;
 }
 
+/**
+ * - `suspect`: waits to be examined, and to be healed if there is a backup.
+ * - `unreadable`: gave I/O errors when it was examined. Served again as soon as the errors end.
+ * - `lost`: missing or corrupt. Not served, whatever the files hold by now, until a takeover finds the records again.
+ * - `given-up`: skipped by consumers. Unlike the offsets that compaction removes, these may have had a needed marker.
+ */
+export type DamageKind = "suspect" | "unreadable" | "lost" | "given-up";
+
 export class LogDamage {
-  /** The segments that wait to be examined, and to be healed if there is a backup. */
-  readonly suspects = new Set<Segment>();
   /** Why the last attempt to heal has failed, for example because the object store is unavailable. */
   healingFailure: string | null = null;
+  /** The ranges of one kind are ascending and disjoint. */
+  #ranges: readonly (OffsetRange & { readonly kind: DamageKind })[] = [];
 
-  /** @param lost the synced offsets that are known to be missing or unreadable, ascending. Checkpoints keep them. */
-  constructor(public lost: readonly OffsetRange[], readonly backup?: LogBackup, private onSuspect?: () => void) {}
+  constructor(private readonly options: DamageOptions) {}
 
-  get hasBackup(): boolean {
-    return this.backup !== undefined;
+  get backup(): LogBackup | undefined {
+    return this.options.backup;
   }
 
   /** Whether retention and compaction must pause: a segment awaits healing, and the last attempt has not failed. */
   get holdsRemovals(): boolean {
-    return this.suspects.size > 0 && this.healingFailure === null;
+    return this.healingFailure === null && this.offsets("suspect").length > 0;
   }
 
-  isLost(offset: number): boolean {
-    return this.lost.some((range) => contains(range, offset));
+  /** The offsets that consumers cannot read, ascending. */
+  get unavailable(): OffsetRange[] {
+    return union([...this.offsets("unreadable"), ...this.offsets("lost")]);
   }
 
-  /** Reports damage in a segment, at `offset` if that is known. Returns whether the segment is yet to be examined. */
-  suspect(segment: Segment, offset = -1): boolean {
-    if (this.onSuspect !== undefined && !this.isLost(offset)) {
-      this.suspects.add(segment);
-      this.onSuspect();
+  offsets(kind: DamageKind): OffsetRange[] {
+    return union(this.#ranges.filter((range) => range.kind === kind));
+  }
+
+  /** Returns the first offset of this kind from `offset` on; Infinity if there is none. */
+  next(kind: DamageKind, offset: number): number {
+    for (const range of this.#ranges) {
+      if (range.kind === kind && range.endOffset > offset) return Math.max(offset, range.firstOffset);
     }
-    return this.suspects.has(segment);
+    return Infinity;
   }
 
-  /** Like {@link suspect}, for an offset that is certainly unreadable. */
-  lose(segment: Segment, offset: number): boolean {
-    const isPending = this.suspect(segment, offset);
-    this.lost = union([...this.lost, { firstOffset: offset, endOffset: offset + 1 }]);
-    return isPending;
+  /** Whether a segment has damage of this kind. An empty segment can be suspect too. */
+  has(kind: DamageKind, { baseOffset, endOffset }: Pick<Segment, "baseOffset" | "endOffset">): boolean {
+    return this.next(kind, baseOffset) < Math.max(endOffset, baseOffset + 1);
+  }
+
+  /** Whether consumers cannot read some offsets of a segment. */
+  isDamaged(segment: Pick<Segment, "baseOffset" | "endOffset">): boolean {
+    return this.has("lost", segment) || this.has("unreadable", segment);
+  }
+
+  add(kind: DamageKind, ranges: readonly OffsetRange[]): void {
+    this.#set(kind, union([...this.offsets(kind), ...ranges]));
+  }
+
+  remove(kind: DamageKind, ranges: readonly OffsetRange[]): void {
+    this.#set(kind, difference(this.offsets(kind), ranges));
+  }
+
+  /** Asks for a segment to be examined. */
+  suspect({ baseOffset }: Segment): void {
+    if (this.options.onSuspect === undefined) return;
+    this.add("suspect", [{ firstOffset: baseOffset, endOffset: baseOffset + 1 }]);
+    this.options.onSuspect();
+  }
+
+  /** Records that a read has found offsets of a segment lost. If that is news, the segment becomes suspect. */
+  lose(segment: Segment, range: OffsetRange): void {
+    if (difference([range], this.offsets("lost")).length > 0) this.suspect(segment);
+    this.add("lost", [range]);
+  }
+
+  #set(kind: DamageKind, ranges: readonly OffsetRange[]): void {
+    this.#ranges = [...this.#ranges.filter((one) => one.kind !== kind), ...ranges.map((one) => ({ ...one, kind }))];
   }
 }

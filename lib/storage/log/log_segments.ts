@@ -6,6 +6,7 @@
  */
 
 import { assert } from "../../base/errors.ts";
+import { partitionPoint } from "../../base/partition_point.ts";
 import type { Segment } from "../segment/segment.ts";
 
 export class LogSegments {
@@ -62,14 +63,7 @@ export class LogSegments {
     const segments = this.#all;
     const last = segments.length - 1;
     if (offset >= segments[last].baseOffset) return last;
-    let low = 0;
-    let high = last;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (segments[middle].baseOffset <= offset) low = middle + 1;
-      else high = middle;
-    }
-    return Math.max(0, low - 1);
+    return Math.max(0, partitionPoint(segments, ({ baseOffset }) => baseOffset <= offset) - 1);
   }
 
   /** Makes `segment` the active one. */

@@ -1,81 +1,130 @@
-/** Loads the aborted transactions of a segment, from its `.txnindex` or, if that is damaged or lost, from the log. */
+/**
+ * Loads the aborted transactions of a segment. Its `.txnindex` is trusted only if the segment's files are those that the
+ * last checkpoint lists: an operator may have put back a copy from an earlier time. Otherwise the log is read.
+ */
 
-import { baseOffset, isControl, isTransactional, producerId, sizeInBytes } from "../../protocol/records/batch.ts";
+import type { OffsetRange } from "../../base/offset_range.ts";
+import { baseOffset, isControl, isTransactional, producerId } from "../../protocol/records/batch.ts";
 import { readEndTransactionMarker } from "../../protocol/records/control.ts";
 import { readIfExists } from "../../volume/disk/atomic_replace.ts";
 import { DiskError, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
+import type { LogDamage } from "../log/log_damage.ts";
+import type { ProducerState } from "../side_files/producer_state.ts";
 import { AbortedTransactions } from "./aborted_transactions.ts";
-import { scanPastDamage } from "./batch_scan.ts";
+import { checkRecords, isBadSector, pastBadSectors } from "./record_check.ts";
 import type { Segment } from "./segment.ts";
 
 /** The log that a segment is part of. */
 export interface AbortedSource {
   readonly disk: ReadOnlyDisk;
   readonly segments: readonly Segment[];
-  /** A rebuild stops at this offset, because the caller's own scan finds the later abort markers. */
+  /** Learns of the gaps that a scan of the log meets. */
+  readonly damage: LogDamage;
+  /** Learns of the transactions whose outcome the log does not show. */
+  readonly producers: Pick<ProducerState, "addUndecided">;
+  /** Markers from this offset on are left out, because the caller's own scan finds them. */
   readonly replayedFrom?: number;
   /** Returns true to abort a scan of the log, so that a long scan does not delay a change of leader. */
   isStopped?(): boolean;
 }
 
 /**
- * Sets `segment.aborted`. Resolves to whether the file was damaged; the next checkpoint then replaces it.
+ * Sets `segment.aborted`. Resolves to whether the file was wrong; the next checkpoint then replaces it.
  * @throws {DiskError} `"closed"` if it was stopped
  */
 export async function loadAborted(source: AbortedSource, segment: Segment): Promise<boolean> {
-  const segments = source.segments.filter((one) => one.baseOffset < segment.baseOffset).concat(segment);
-  const bytes = await readIfExists(source.disk, segment.abortedPath);
-  // The file is known to have existed. So a missing file is damage, unless the segment is being removed.
-  const isRemoved = bytes === null && segment.isEnding;
-  const saved = isRemoved ? new AbortedTransactions() : bytes && AbortedTransactions.decode(bytes);
-  const aborted = saved ?? await findAborted(source, segments);
-  aborted.truncate(segment.endOffset); // an interrupted swap leaves entries of later segments
-  segment.aborted = aborted;
-  segment.abortedChanged = saved === null;
-  return saved === null;
+  const { disk, producers, replayedFrom = Infinity } = source;
+  const { listed } = segment;
+  await segment.load();
+  const read = await readIfExists(disk, segment.abortedPath).catch((error) => {
+    if (!isBadSector(error)) throw error;
+    return error;
+  });
+  // A missing file is damage, unless the segment has had no abort, or is being removed.
+  const isEmpty = read === null && (listed.abortedChecksum === 0 || segment.isEnding);
+  const saved = isEmpty ? new AbortedTransactions() : read instanceof Uint8Array ? AbortedTransactions.decode(read) : null;
+  saved?.truncate(segment.endOffset); // an interrupted swap leaves entries of later segments
+  const checksum = saved?.checksum(replayedFrom);
+  const isListed = saved !== null && checksum === (listed.abortedChecksum ?? checksum);
+  const found = isListed && !segment.mayBeOtherVersion ? null : await findAborted(source, segment);
+  // A file that ends inside a batch has only been shortened, and its index knows more than its remains.
+  if (found === null || (isListed && !found.endsWithBatch)) return (segment.aborted = saved) === null;
+
+  const isComplete = found.aborted.checksum() === listed.abortedChecksum && !segment.mayBeOtherVersion;
+  const undecided = isComplete ? [] : found.undecided;
+  // The error may pass, so do not replace the file by one that knows less.
+  if (read instanceof DiskError && undecided.length > 0) throw read;
+  producers.addUndecided(undecided);
+  segment.aborted = found.aborted;
+  segment.abortedChanged = found.aborted.checksum() !== checksum;
+  if (!source.damage.isDamaged(segment)) listed.bytes = 0;
+  return segment.abortedChanged;
 }
 
-/** Returns the transactions that were aborted in the last of `segments`. They may have begun in any of them. */
-async function findAborted(source: AbortedSource, segments: readonly Segment[]): Promise<AbortedTransactions> {
-  const last = segments[segments.length - 1];
+/** An open transaction. `beforeGap` is set if a gap may have had the producer's marker, which makes two transactions. */
+interface Open {
+  readonly firstOffset?: number;
+  readonly beforeGap?: OffsetRange;
+}
+
+/** Finds the transactions that were aborted in `last`, or may have been. They may have begun in any segment. */
+async function findAborted(source: AbortedSource, last: Segment) {
   const aborted = new AbortedTransactions();
-  let hasAborts = false;
-  await scan(source, last, () => {}, (bytes, start) => void (hasAborts ||= isAbort(bytes, start)));
-  /** The first offsets of the open transactions by producer ID, oldest first. */
-  const open = new Map<number, number>();
-  for (const segment of hasAborts ? segments : []) {
-    // Damage may hide a commit marker. The producer's next abort must not include the committed records.
-    await scan(source, segment, () => open.clear(), (bytes, start) => {
+  const undecided: OffsetRange[] = [];
+  let needsEarlier = false;
+  const endsWithBatch = await scan(source, last, () => needsEarlier = true, (bytes, start) => {
+    needsEarlier ||= isAbort(bytes, start);
+  });
+  /** By producer ID. */
+  const open = new Map<number, Open>();
+  for (const segment of needsEarlier ? source.segments.filter((one) => one.baseOffset <= last.baseOffset) : []) {
+    const takeGap = (endOffset: number) => {
+      for (const [id, { firstOffset, beforeGap }] of open) {
+        const range = { firstOffset: beforeGap?.firstOffset ?? firstOffset!, endOffset };
+        if (segment === last) undecided.push(range);
+        open.set(id, firstOffset === undefined ? { beforeGap } : { beforeGap: range });
+      }
+    };
+    await scan(source, segment, takeGap, (bytes, start) => {
       const id = producerId(bytes, start);
       const offset = baseOffset(bytes, start);
-      const firstOffset = open.get(id);
-      if (!isControl(bytes, start)) return void open.set(id, firstOffset ?? offset);
+      const { firstOffset, beforeGap } = open.get(id) ?? {};
+      if (!isControl(bytes, start)) return void open.set(id, { firstOffset: firstOffset ?? offset, beforeGap });
       open.delete(id);
-      if (segment !== last || firstOffset === undefined || !isAbort(bytes, start)) return;
-      const [lastStableOffset = offset + 1] = open.values();
-      aborted.add({ producerId: id, firstOffset, lastOffset: offset, lastStableOffset });
+      if (segment !== last || !isAbort(bytes, start)) return;
+      if (beforeGap !== undefined) undecided.push(beforeGap);
+      const stable = open.values().reduce((min, one) => Math.min(min, one.firstOffset ?? min), offset + 1);
+      if (firstOffset !== undefined) aborted.add({ producerId: id, firstOffset, lastOffset: offset, lastStableOffset: stable });
     });
   }
-  return aborted;
+  return { aborted, undecided, endsWithBatch };
 }
 
-/** Visits the transactional batches of a segment, and calls `onDamage` in place of those that cannot be read. */
+/**
+ * Visits the transactional batches of a segment, and calls `takeGap` with the end of each range that may have had a
+ * marker. Resolves to whether the file ends with a valid batch.
+ */
 async function scan(
-  { replayedFrom = Infinity, isStopped }: AbortedSource,
+  { damage, replayedFrom = Infinity, isStopped }: AbortedSource,
   segment: Segment,
-  onDamage: () => void,
+  takeGap: (endOffset: number) => void,
   visit: (bytes: Uint8Array, start: number) => void,
-): Promise<void> {
+): Promise<boolean> {
   await segment.load();
+  const onGap = (gap: OffsetRange) => {
+    damage.lose(segment, gap);
+    takeGap(gap.endOffset);
+  };
   const range = { ...segment.range("checksums"), endOffset: Math.min(segment.endOffset, replayedFrom) };
-  let expected = 0;
-  const { stop } = await scanPastDamage(segment.file, range, (bytes, start, position) => {
+  const givenUp = damage.offsets("given-up").filter(({ endOffset }) => endOffset > segment.baseOffset);
+  const file = damage.isDamaged(segment) ? pastBadSectors(segment.file) : segment.file;
+  const { endPosition } = await checkRecords(file, { ...range, onGap, onCorrected() {} }, (bytes, start) => {
     if (isStopped?.()) throw new DiskError("closed", "read", segment.logPath);
-    if (position !== expected) onDamage();
-    expected = position + sizeInBytes(bytes, start);
+    while (givenUp[0]?.firstOffset <= baseOffset(bytes, start)) takeGap(givenUp.shift()!.endOffset);
     if (isTransactional(bytes, start)) visit(bytes, start);
   });
-  if (stop === "corrupt" || stop === "incomplete") onDamage();
+  if (segment.predatesCompaction(endPosition)) takeGap(segment.endOffset);
+  return endPosition > 0 && (endPosition === segment.sizeBytes || !damage.isDamaged(segment));
 }
 
 function isAbort(bytes: Uint8Array, start: number): boolean {

@@ -3,6 +3,7 @@
 import type { OffsetRange } from "../../base/offset_range.ts";
 import { baseOffset, nextOffset, roundedMaxTimestamp, sizeInBytes } from "../../protocol/records/batch.ts";
 import { buildBatch } from "../../protocol/records/record.ts";
+import { DiskError } from "../../volume/disk/disk.ts";
 import { type BatchVisitor, scanPastDamage, type ScanRange, type ScanSource } from "./batch_scan.ts";
 import { MAX_SEGMENT_OFFSETS } from "./segment.ts";
 
@@ -11,20 +12,31 @@ export interface RecordCheck {
   readonly gaps: OffsetRange[];
   /** The largest timestamp of the valid batches, in ms; −1 if they have none. */
   readonly maxTimestamp: number;
+  /** Where the last valid batch ends. */
+  readonly endPosition: number;
+}
+
+/** Without `onCorrected`, a batch whose base offset is corrupt counts as a gap, although a read corrects that offset. */
+export interface CheckedRange extends Omit<ScanRange, "verify"> {
+  /** Called for each gap, before the batch that follows it is visited. */
+  onGap?(gap: OffsetRange): void;
 }
 
 /** @param visit called for each valid batch @throws {DiskError} when a read fails */
 export async function checkRecords(
   source: ScanSource,
-  range: Omit<ScanRange, "verify" | "onCorrected">,
+  range: CheckedRange,
   visit?: BatchVisitor,
 ): Promise<RecordCheck> {
   const gaps: OffsetRange[] = [];
   let maxTimestamp = -1;
   let expectedPosition = range.position;
   let expectedOffset = range.minOffset;
-  const damagedUpTo = (endOffset: number) => gaps.push({ firstOffset: expectedOffset, endOffset });
-  const checked: ScanRange = { ...range, verify: "checksums", onCorrected: (_, offset) => damagedUpTo(offset + 1) };
+  const damagedUpTo = (endOffset: number) => {
+    gaps.push({ firstOffset: expectedOffset, endOffset });
+    range.onGap?.(gaps.at(-1)!);
+  };
+  const checked: ScanRange = { onCorrected: (_, offset) => damagedUpTo(offset + 1), ...range, verify: "checksums" };
   const { stop } = await scanPastDamage(source, checked, (bytes, start, position) => {
     if (position !== expectedPosition) damagedUpTo(baseOffset(bytes, start));
     expectedPosition = position + sizeInBytes(bytes, start);
@@ -33,7 +45,24 @@ export async function checkRecords(
     return visit?.(bytes, start, position);
   });
   if (stop !== "past-end-offset" && expectedOffset < range.endOffset) damagedUpTo(range.endOffset);
-  return { gaps, maxTimestamp };
+  return { gaps, maxTimestamp, endPosition: expectedPosition };
+}
+
+/** File systems with checksums report corrupt blocks as EIO. */
+export function isBadSector(error: unknown): error is DiskError {
+  return error instanceof DiskError && error.kind === "io";
+}
+
+/** Reads zeros in place of bad sectors. The error may pass, so the gap that results is no reason to drop anything. */
+export function pastBadSectors(file: ScanSource, onError?: (error: DiskError) => void): ScanSource {
+  return {
+    read: (position, into) =>
+      file.read(position, into).catch((error) => {
+        if (!isBadSector(error)) throw error;
+        onError?.(error);
+        return into.fill(0).length;
+      }),
+  };
 }
 
 /** Returns an empty batch to end a segment with, so that the unused offsets before `endOffset` do not look lost. */

@@ -1,7 +1,7 @@
 /** Rewrites a segment without its unreadable records. Consumers then skip those offsets, as after compaction. */
 
-import { contains } from "../../base/offset_range.ts";
-import { baseOffset, nextOffset, setBaseOffset, sizeInBytes } from "../../protocol/records/batch.ts";
+import { contains, type OffsetRange } from "../../base/offset_range.ts";
+import { baseOffset, isControl, nextOffset, recordsCount, roundedMaxTimestamp, setBaseOffset, sizeInBytes } from "../../protocol/records/batch.ts";
 import { buildEndTransactionMarker } from "../../protocol/records/control.ts";
 import type { FileHandle } from "../../volume/disk/disk.ts";
 import type { AbortedTransaction } from "./aborted_transactions.ts";
@@ -14,6 +14,13 @@ export interface DamagedSegment {
   readonly sourceBytes: number;
   /** The aborted transactions whose markers are, or were, in the segment. */
   readonly aborted: readonly AbortedTransaction[];
+  /** Called for each range of offsets that is left out. Throws to refuse that. */
+  onGap?(gap: OffsetRange): void;
+}
+
+/** Whether the batch at `start` is of the kind that {@link salvage} puts into a gap. */
+export function isFiller(bytes: Uint8Array, start: number): boolean {
+  return recordsCount(bytes, start) === 0 || (isControl(bytes, start) && roundedMaxTimestamp(bytes, start) === 0);
 }
 
 /**
@@ -22,7 +29,7 @@ export interface DamagedSegment {
  * @throws {DiskError}
  */
 export async function salvage(
-  { segment, source, sourceBytes, aborted }: DamagedSegment,
+  { segment, source, sourceBytes, aborted, onGap }: DamagedSegment,
   file: FileHandle,
 ): Promise<number> {
   let sizeBytes = 0;
@@ -44,7 +51,7 @@ export async function salvage(
     }
   };
   try {
-    await checkRecords(source, wholeSegment(segment, sourceBytes), async (bytes, start) => {
+    await checkRecords(source, { ...wholeSegment(segment, sourceBytes), onGap, onCorrected() {} }, async (bytes, start) => {
       if (baseOffset(bytes, start) > offset) await skipTo(baseOffset(bytes, start));
       await append(bytes.subarray(start, start + sizeInBytes(bytes, start)));
     });

@@ -3,25 +3,26 @@
  * checkpoint on are touched, so a long log costs no more than a short log. The others are loaded when they are needed.
  */
 
+import { basename } from "node:path";
 import { settleAll } from "../../base/async/settle_all.ts";
 import type { Clock } from "../../base/clock.ts";
 import { assert } from "../../base/errors.ts";
-import { difference, type OffsetRange } from "../../base/offset_range.ts";
+import { intersection, type OffsetRange, rangeOf } from "../../base/offset_range.ts";
+import { partitionPoint } from "../../base/partition_point.ts";
 import {
   BEGUN_NAME,
   CHECKPOINT_NAME,
   CLEANER_CHECKPOINT_NAME,
-  logFileName,
   MANIFEST_NAME,
-  parseSegmentFileName,
   segmentFileName,
+  type SegmentState,
   SNAPSHOT_NAME,
 } from "../../partition_state.ts";
 import { DiskError, type FileHandle, ignoreGone, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import type { Content } from "../../volume/disk/json_file.ts";
 import { type Fence, FencedError } from "../../volume/fence.ts";
 import type { LogConfig } from "../log/log_config.ts";
-import type { DamageOptions } from "../log/log_damage.ts";
+import { type DamageOptions, LogDamage } from "../log/log_damage.ts";
 import type { StorageLogger } from "../log/log_state.ts";
 import type { StorageResources } from "../log/resources.ts";
 import { stubFile } from "../remote/stub.ts";
@@ -34,6 +35,7 @@ import { type ProducerSnapshot, readSnapshot } from "../side_files/producer_snap
 import { readCheckpoint, type RecoveryCheckpoint, type SegmentSizes } from "../side_files/recovery_checkpoint.ts";
 import type { StillAwaited } from "./awaited_wals.ts";
 import type { StepObserver } from "./handover_steps.ts";
+import { expectedSegments, hasCompleteLists, listedSizes, missingSegments } from "./listed_segments.ts";
 import { currentSize, listedPartitionFolder, type PartitionFolder } from "./partition_folder.ts";
 import type { LogEvent } from "./recovery.ts";
 import { scanLog, type ScanOutcome } from "./recovery_scan.ts";
@@ -71,8 +73,8 @@ interface FoundFolder extends PartitionFolder {
   readonly syncedOffset: number;
   /** The offsets of this log that the latest backup has. */
   readonly backedUp: OffsetRange | undefined;
-  /** The minimum size of each segment file, from the checkpoint. Empty once compaction may have shrunk the files. */
-  readonly expectedSizes: SegmentSizes;
+  /** The .log files that should exist. Empty if an earlier version may have compacted the log since they were listed. */
+  readonly listed: SegmentSizes;
   /** Log messages about damaged side files, which were ignored. */
   readonly events: readonly LogEvent[];
 }
@@ -85,10 +87,15 @@ export interface FoundLog extends FoundFolder {
   readonly newlyAwaited: StillAwaited | null;
   /** The live segments. Reads of the last segment already include the bytes that the WAL replay will write. */
   readonly segments: readonly Segment[];
+  /** Those of them that have no file. */
+  readonly missing: ReadonlySet<Segment>;
+  /** Whether the checkpoint lists segments that have been lost or merged, or cannot be relied on for that. */
+  readonly isListOutdated: boolean;
   readonly files: FoundFiles;
   readonly scan: ScanOutcome;
-  /** The offsets that earlier leaders have found lost, divided by whether they can be read again. */
-  readonly stillLost: readonly OffsetRange[];
+  /** What earlier leaders have found and is still true, and what this takeover has found. */
+  readonly damage: LogDamage;
+  /** The offsets that earlier leaders have found lost, and that can be read again. */
   readonly returned: readonly OffsetRange[];
   /** Whether the former leader has not released its fence. */
   readonly hasCrashed: boolean;
@@ -140,51 +147,61 @@ class FoundFiles {
  */
 export async function readLog(takeover: Takeover, folder: FoundFolder, awaited: StillAwaited[]): Promise<FoundLog> {
   const { fence, clock, config: { indexIntervalBytes }, assignedMs, resources: { walReader } } = takeover;
-  const replay = await readWalReplay({ fence, clock, assignedMs, walReader, state: folder.state });
+  const missingNames = missingSegments(folder, folder.listed);
+  const live = await expectedSegments(fence, folder, missingNames);
+  const logged = await readWalReplay({ fence, clock, assignedMs, walReader, state: folder.state });
+  // The patches are for the last file. If a later segment is missing, that file was synced.
+  const replay = live.at(-1)?.stem === folder.state.live.at(-1)?.stem ? logged : { ...logged, patches: [] };
   const newlyAwaited = awaitedAfter(replay, folder);
   if (newlyAwaited !== null) awaited = [...awaited, newlyAwaited];
   const syncedOffset = Math.max(folder.syncedOffset, replay.syncedOffset);
   const files = new FoundFiles(fence, replay.patches);
-  const segments = segmentsOf(takeover, folder, files, awaited);
+  const damage = recordedDamage(takeover, folder, awaited);
+  const segments = live.map((name) => segmentOf(takeover, folder, name, { files, damage }));
+  const missing = new Set(segments.filter(({ isLoaded }) => isLoaded));
   try {
     const { disk, hasDeposed: hasCrashed } = fence;
-    const lost = folder.checkpoint?.lost ?? [];
-    const { returned, hasTransactions } = await findReturned(segments, lost);
-    // If markers have returned or are lost, only a scan of the whole log finds the state of the transactions.
-    const scansAll = hasTransactions || (returned.length > 0 && folder.snapshot?.undecided !== undefined) ||
-      hasLostAborts(folder);
-    const hints = scansAll
-      ? { checkpoint: null, snapshot: folder.snapshot && { ...folder.snapshot, offset: null } }
-      : {};
+    const { returned, hasTransactions } = await findReturned(segments, damage);
+    for (const segment of missing) if (segment !== segments.at(-1)) damage.lose(segment, rangeOf(segment));
+    const hints = hintsAfter(returned, hasTransactions, folder);
     const nowMs = clock.wallMs();
-    const scan = await scanLog({ ...folder, ...hints, disk, segments, syncedOffset, indexIntervalBytes, nowMs });
+    const log = { segments, missing, damage, syncedOffset };
+    const scan = await scanLog({ ...folder, ...hints, ...log, disk, indexIntervalBytes, nowMs });
     await loadEmptyFront(disk, segments);
-    const stillLost = difference(lost, returned);
-    return {
-      ...folder,
-      syncedOffset,
-      replay,
-      awaited,
-      newlyAwaited,
-      segments,
-      files,
-      scan,
-      hasCrashed,
-      stillLost,
-      returned,
-    };
+    const isListOutdated = missingNames.length > 0 || isListUnreliable(folder);
+    return { ...folder, ...log, replay, awaited, newlyAwaited, isListOutdated, files, scan, hasCrashed, returned };
   } catch (error) {
     await Promise.all(segments.map((segment) => segment.close()));
     throw error;
   }
 }
 
-/** Whether a segment with abort markers is missing together with its .txnindex. Compaction merges such segments. */
-function hasLostAborts({ state: { live, orphans }, snapshot, cleaner }: FoundFolder): boolean {
-  if (!snapshot?.abortedIn.length || cleaner !== null || live.length === 0) return false;
-  const indexes = orphans.map(({ name }) => parseSegmentFileName(name)!).filter(({ suffix }) => suffix === "txnindex");
-  const present = new Set([...live, ...indexes].map(({ baseOffset }) => baseOffset));
-  return snapshot.abortedIn.some((baseOffset) => baseOffset > live[0].baseOffset && !present.has(baseOffset));
+/** Returns the damage that earlier leaders have recorded. */
+function recordedDamage(takeover: Takeover, { checkpoint, state }: FoundFolder, awaited: readonly StillAwaited[]) {
+  const damage = new LogDamage(takeover);
+  damage.add("lost", checkpoint?.lost ?? []);
+  damage.add("given-up", checkpoint?.givenUp ?? []);
+  for (const { baseOffset, isGivenUp } of state.awaitedWals) {
+    const { endOffset } = state.live.find((segment) => segment.baseOffset === baseOffset)!;
+    if (endOffset === null) continue;
+    const range = rangeOf({ baseOffset, endOffset });
+    // Up to version 0.5.0, the checkpoint has no lost offsets.
+    if (checkpoint?.lost === undefined && !damage.has("given-up", { baseOffset, endOffset })) damage.add("lost", [range]);
+    const isSettled = !awaited.some((one) => one.baseOffset === baseOffset);
+    if (isGivenUp && isSettled) damage.add("given-up", intersection(damage.offsets("lost"), range));
+  }
+  return damage;
+}
+
+/** If records have returned that concern a transaction, only a scan of the whole log finds the state of all of them. */
+function hintsAfter(returned: readonly OffsetRange[], hasTransactions: boolean, { snapshot }: FoundFolder) {
+  const undecided = snapshot?.undecided?.filter((range) => intersection(returned, range).length === 0);
+  if (!hasTransactions && undecided?.length === snapshot?.undecided?.length) return {};
+  return { checkpoint: null, snapshot: snapshot && { ...snapshot, offset: null, undecided } };
+}
+
+function isListUnreliable({ names, manifest }: Pick<FoundFolder, "names" | "manifest">): boolean {
+  return names.has(CLEANER_CHECKPOINT_NAME) && !hasCompleteLists(manifest);
 }
 
 /** Reads the side files. @throws {FencedError} if they have a higher epoch */
@@ -202,20 +219,14 @@ export async function readFolder(
       contentOf(file, "cleaner checkpoint", events)
     ),
   ]);
-  const listed = listedPartitionFolder(entries);
-  const epoch = Math.max(manifest?.epoch ?? -1, listed.state.epoch);
+  const { state, names } = listedPartitionFolder(entries);
+  const epoch = Math.max(manifest?.epoch ?? -1, state.epoch);
   if (epoch > leaderEpoch) throw new FencedError(folder, `the volume already has epoch ${epoch}`);
   const recorded = isOwn(checkpoint) ? [checkpoint!.highWatermark, manifest?.highWatermark ?? 0] : [];
   const backedUp = backup && await backup.offsets();
   const syncedOffset = Math.max(handover?.syncedOffset ?? 0, backedUp?.endOffset ?? 0, ...recorded);
-  const expectedSizes = leastSizesBy(listed.names.has(CLEANER_CHECKPOINT_NAME) ? null : checkpoint);
-  return { ...listed, expectedSizes, manifest, checkpoint, snapshot, cleaner, syncedOffset, backedUp, events };
-}
-
-function leastSizesBy(checkpoint: RecoveryCheckpoint | null): SegmentSizes {
-  if (checkpoint?.sealedSizes === undefined) return new Map();
-  const { sealedSizes, leaderEpoch, segmentBase, position } = checkpoint;
-  return new Map(sealedSizes).set(logFileName(leaderEpoch ?? 0, segmentBase), position);
+  const listed = isListUnreliable({ names, manifest }) ? new Map() : listedSizes(checkpoint, manifest);
+  return { state, names, listed, manifest, checkpoint, snapshot, cleaner, syncedOffset, backedUp, events };
 }
 
 /** Returns a side file's content, or null if it is missing or damaged. Damage is added to `events`. */
@@ -252,44 +263,53 @@ function awaitedAfter({ loss }: WalExamination, folder: FoundFolder): StillAwait
   return { ...loss.pointer, baseOffset: last.baseOffset, isGivenUp: false, endOffset: loss.gaps.at(-1)!.endOffset };
 }
 
-/** Builds the live segments from their file names. Each ends where the next one starts. */
-function segmentsOf(
+/** Builds a live segment from its file names. Only a missing segment is loaded at once, as an empty one. */
+function segmentOf(
   takeover: Takeover,
-  { state: { live }, names, snapshot, checkpoint, expectedSizes, backedUp }: FoundFolder,
-  files: FoundFiles,
-  awaited: readonly StillAwaited[],
-): Segment[] {
+  folder: FoundFolder,
+  name: SegmentState,
+  { files, damage }: Pick<FoundLog, "files" | "damage">,
+): Segment {
   const { fence, resources } = takeover;
-  const abortedIn = snapshot?.abortedIn ?? [];
-  let next = 0;
-  return live.map((name) => {
-    const logName = segmentFileName(name.stem, "log");
-    const extent = { endOffset: name.endOffset ?? Infinity, sizeBytes: expectedSizes.get(logName) ?? 0 };
-    const mode = name.endOffset === null && files.expectsWrites ? "write" : "read";
-    const segment = new Segment(
-      fence.folder,
-      name,
-      extent,
-      (path) => new SegmentFile(files, resources.handles, path, mode),
-    );
-    if (name.isRemote) segment.stub = UNREAD_STUB;
-    segment.loadLater(name.isRemote ? stubLoader(takeover, segment, backedUp) : sizeLoader(fence, segment));
-    segment.hasStub = names.has(segmentFileName(name.stem, "remote"));
-    segment.awaitedOffset = awaited.find(({ baseOffset }) => baseOffset === name.baseOffset)?.endOffset ?? 0;
-    segment.isDamaged = checkpoint?.damaged?.includes(logName) ?? false;
-    // `abortedIn` has the base offsets of the segments that had a .txnindex. Accept any offset within this segment,
-    // because compaction may have merged such a segment into this one.
-    while (abortedIn[next] < name.baseOffset) next++;
-    const isListed = abortedIn[next] < extent.endOffset;
-    if (name.abortedIndexBytes === null && !isListed) segment.aborted = new AbortedTransactions();
-    return segment;
-  });
+  const { names, checkpoint, cleaner, listed, backedUp } = folder;
+  const logName = segmentFileName(name.stem, "log");
+  const isMissing = !name.isRemote && !names.has(logName);
+  const extent = { endOffset: name.endOffset ?? Infinity, sizeBytes: isMissing ? 0 : listed.get(logName) ?? 0 };
+  const mode = name.endOffset === null && files.expectsWrites ? "write" : "read";
+  const segment = new Segment(fence.folder, name, extent, (path) => new SegmentFile(files, resources.handles, path, mode));
+  const isCompacted = name.baseOffset < (cleaner?.cleanedUpTo ?? 0);
+  // Compaction has merged a segment that is not listed, so any file of that name is from before that pass.
+  const unlistedBytes = isCompacted && listed.size > 0 && checkpoint?.sealedSizes !== undefined ? 1 : 0;
+  const abortedChecksum = abortedChecksumOf(segment, folder);
+  segment.listed = { bytes: listed.get(logName) ?? unlistedBytes, abortedChecksum, isCompacted };
+  if (name.isRemote) segment.stub = UNREAD_STUB;
+  if (!isMissing) segment.loadLater(name.isRemote ? stubLoader(takeover, segment, damage, backedUp) : sizeLoader(fence, segment, damage));
+  segment.hasStub = names.has(segmentFileName(name.stem, "remote"));
+  if (checkpoint?.damaged?.includes(logName)) damage.suspect(segment);
+  if (name.abortedIndexBytes === null && abortedChecksum === 0) segment.aborted = new AbortedTransactions();
+  return segment;
 }
+
+/** Returns the checksum that a segment's aborted transactions should have: 0 without any, or undefined if not known. */
+function abortedChecksumOf({ baseOffset, endOffset, abortedPath }: Segment, { snapshot, names, cleaner }: FoundFolder) {
+  const { abortedIn = [], abortedChecksums } = snapshot ?? {};
+  // Accept any base offset within this segment, because compaction may have merged such a segment into this one.
+  const [first, end] = [baseOffset, endOffset].map((offset) => partitionPoint(abortedIn, (one) => one < offset));
+  if (abortedChecksums === undefined) {
+    const lacksSegment = cleaner === null && end > first && abortedIn[end - 1] > baseOffset;
+    return lacksSegment ? NO_CHECKSUM : end > first || names.has(basename(abortedPath)) ? undefined : 0;
+  }
+  const checksums = abortedChecksums.slice(first, end);
+  return checksums.includes(null) ? undefined : checksums.reduce((sum: number, one) => (sum + one!) >>> 0, 0);
+}
+
+/** No `.txnindex` has this checksum. */
+const NO_CHECKSUM = 2 ** 32;
 
 /** A placeholder that marks a segment as remote until its `.remote` file has been read. */
 const UNREAD_STUB = { url: "", modifiedMs: 0 };
 
-function sizeLoader(fence: Fence, segment: Segment): () => Promise<void> {
+function sizeLoader(fence: Fence, segment: Segment, damage: LogDamage): () => Promise<void> {
   return async () => {
     const bytes = await segment.lend(() =>
       currentSize(fence.disk, segment.logPath, segment.estimatedBytes || undefined)
@@ -297,6 +317,8 @@ function sizeLoader(fence: Fence, segment: Segment): () => Promise<void> {
     // The file may be missing because a newer leader has removed it. Throw FencedError then, rather than report damage.
     if (bytes === 0) await fence.check();
     segment.sizeBytes = bytes;
+    if (bytes < segment.listed.bytes) damage.suspect(segment);
+    if (segment.mayBeOtherVersion) segment.aborted = null;
   };
 }
 
@@ -304,6 +326,7 @@ function sizeLoader(fence: Fence, segment: Segment): () => Promise<void> {
 function stubLoader(
   { fence, resources, clock, logger }: Takeover,
   segment: Segment,
+  damage: LogDamage,
   backedUp: OffsetRange | undefined,
 ): () => Promise<void> {
   return async () => {
@@ -313,6 +336,8 @@ function stubLoader(
     if (value === undefined) logger.error("synced records are damaged", { file: segment.stubPath });
     const stub = value ?? { url: "", extents: [], modifiedMs: clock.wallMs() };
     await segment.switchTo(stub, fence, resources);
+    const isShort = segment.sizeBytes < segment.listed.bytes || (value?.records?.endOffset ?? Infinity) < segment.endOffset;
+    if (value === undefined || isShort) damage.suspect(segment);
     if (value !== undefined || segment.isEnding || segment.baseOffset >= (backedUp?.endOffset ?? 0)) return;
     // A damaged `.remote` file can be healed only once the log is open. Read the segment as empty, so opening succeeds.
     const open = (path: string) => Promise.resolve(resources.remote.open(path, stub));

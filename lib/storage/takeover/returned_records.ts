@@ -1,15 +1,16 @@
 /** The parts of a takeover that bring back the lost records whose files an operator has put back. */
 
-import { contains, difference, intersection, type OffsetRange, rangeOf } from "../../base/offset_range.ts";
-import { parseLostSegment } from "../../partition_state.ts";
-import { baseOffset, isTransactional } from "../../protocol/records/batch.ts";
+import { difference, intersection, type OffsetRange, rangeOf, union } from "../../base/offset_range.ts";
+import { logFileName, parseLostSegment } from "../../partition_state.ts";
+import { baseOffset, isTransactional, nextOffset } from "../../protocol/records/batch.ts";
 import { copyInto } from "../../volume/disk/copy_file.ts";
 import { ignoreDiskError } from "../../volume/disk/disk.ts";
-import type { Fence } from "../../volume/fence.ts";
-import { checkRecords } from "../segment/record_check.ts";
+import type { LogDamage } from "../log/log_damage.ts";
+import { checkRecords, pastBadSectors } from "../segment/record_check.ts";
+import { isFiller } from "../segment/salvage.ts";
 import { type Segment, SKIPPED_OFFSETS } from "../segment/segment.ts";
-import { replaceSegment } from "./awaited_wals.ts";
 import type { PartitionFolder } from "./partition_folder.ts";
+import { asidePath, type Leader, rewriteSegment } from "./set_aside.ts";
 import { examineSealed, patchedSource } from "./wal_examination.ts";
 
 /**
@@ -17,7 +18,8 @@ import { examineSealed, patchedSource } from "./wal_examination.ts";
  * only in the WAL, and lets consumers pass the offsets that were skipped. May be repeated after a crash.
  * @throws {DiskError}
  */
-export async function completeLostSegments(fence: Fence, { state, names }: PartitionFolder): Promise<void> {
+export async function completeLostSegments(leader: Leader, { state, names }: PartitionFolder): Promise<void> {
+  const { fence } = leader;
   for (const name of names) {
     const lost = parseLostSegment(name);
     if (lost === null) continue;
@@ -35,31 +37,52 @@ export async function completeLostSegments(fence: Fence, { state, names }: Parti
     });
     if (mended !== null) {
       const { patches, sizeBytes: end } = mended;
-      await replaceSegment(
-        fence,
+      await rewriteSegment(
+        leader,
         segment,
         (file, to) => copyInto(fence.disk, patchedSource(file, patches, end), to, { end }),
       );
     }
-    if (gaps.length === 0) await fence.remove([path]);
+    if (gaps.length === 0) await stopAwaitingSegment(leader, name);
   }
 }
 
-/** Reads the local segments that had lost offsets, and returns those offsets that can be read now. */
-export async function findReturned(segments: readonly Segment[], lost: readonly OffsetRange[]) {
+/** Ends the wait for a lost segment. The file of that name may have the only copy of some records, so it is kept. */
+export async function stopAwaitingSegment(leader: Leader, name: string): Promise<void> {
+  const { fence, fence: { disk, folder } } = leader;
+  const { epoch, baseOffset } = parseLostSegment(name)!;
+  const path = `${folder}/${name}`;
+  if ((await disk.stat(path)).size === 0) await fence.remove([path]);
+  else await fence.move(path, await asidePath(leader, `${folder}/${logFileName(epoch, baseOffset)}`));
+}
+
+/**
+ * Reads the local segments that have lacked records, and takes the offsets that can be read now out of `damage`.
+ * Resolves to those of them that were not simply given up. After an error, the offsets stay lost.
+ */
+export async function findReturned(segments: readonly Segment[], damage: LogDamage) {
   const returned: OffsetRange[] = [];
   let hasTransactions = false;
-  for (const segment of segments) {
-    const lacked = intersection(lost, rangeOf(segment));
-    if (lacked.length === 0 || segment.isRemote) continue;
-    const check = () =>
-      checkRecords(segment.file, segment.range("checksums"), (bytes, start) => {
-        const wasLost = lacked.some((range) => contains(range, baseOffset(bytes, start)));
-        hasTransactions ||= wasLost && isTransactional(bytes, start);
-      });
-    const gaps = (await segment.load().then(check).catch(ignoreDiskError))?.gaps ?? lacked;
-    segment.isDamaged = gaps.length > 0;
-    returned.push(...difference(lacked, gaps));
+  const examine = async (segment: Segment) => {
+    await segment.load();
+    if (!damage.has("lost", segment) && segment.sizeBytes === segment.listed.bytes) return;
+    const givenUp = damage.offsets("given-up");
+    let found: OffsetRange[] = [];
+    const range = { ...segment.range("checksums"), onCorrected() {} };
+    const { gaps } = await checkRecords(pastBadSectors(segment.file), range, (bytes, start) => {
+      const batch = { baseOffset: baseOffset(bytes, start), endOffset: nextOffset(bytes, start) };
+      if (isFiller(bytes, start) || !(damage.has("lost", batch) || damage.has("given-up", batch))) return;
+      hasTransactions ||= isTransactional(bytes, start);
+      if (damage.has("given-up", batch)) found = union([...found, rangeOf(batch)]);
+    });
+    const readable = difference(intersection(damage.offsets("lost"), rangeOf(segment)), gaps);
+    returned.push(...found, ...difference(readable, givenUp));
+    damage.remove("lost", readable);
+    damage.remove("given-up", found);
+    if (gaps.length === 0 && !segment.listed.isCompacted) segment.listed.bytes = 0;
+  };
+  for (const segment of segments.filter((one) => damage.has("lost", one) || damage.has("given-up", one))) {
+    if (!segment.isRemote) await examine(segment).catch(ignoreDiskError);
   }
-  return { returned, hasTransactions };
+  return { returned: union(returned), hasTransactions };
 }

@@ -11,14 +11,13 @@ import {
   parseAwaitedWal,
   parseLostSegment,
   parseSegmentFileName,
+  parseUnreadable,
   parseWalPointer,
-  segmentFileName,
   segmentStem,
   stemOfFile,
 } from "../../partition_state.ts";
 import type { Replacement } from "../../volume/disk/atomic_replace.ts";
 import { MAX_UNSYNCED_BYTES, type Segment, SKIPPED_OFFSETS } from "../segment/segment.ts";
-import type { SegmentSizes } from "../side_files/recovery_checkpoint.ts";
 import { type FoundLog, type Handover, hasOwnSideFiles, lacksLastSegment } from "./found_log.ts";
 import { extentOf, firstScanned, type LogExtent } from "./recovery.ts";
 
@@ -37,8 +36,6 @@ export interface TakeoverPlan extends LogExtent {
   readonly unsyncedPosition: number | null;
   /** Whether the checkpoint and the producer snapshot can stay: they may be old, but do not contradict the log. */
   readonly isCheckpointRight: boolean;
-  /** Offsets at which records are, or may be, damaged or missing. */
-  readonly suspectOffsets: readonly number[];
   readonly leftovers: readonly Leftover[];
 }
 
@@ -54,16 +51,17 @@ export function planTakeover(found: FoundLog, leaderEpoch: number, handover: Han
   const endOf = (segment: Segment) => segment === found.segments.at(-1) ? logEndOffset : segment.endOffset;
   const kept = found.segments.filter((segment) => endOf(segment) > logStartOffset && segment.baseOffset < logEndOffset);
   const stems = kept.map(({ epoch, baseOffset }) => segmentStem(epoch, baseOffset));
-  const lost = lostOffsetsOf(found, extent);
-  const hasNewLoss = difference(lost, found.stillLost).length > 0;
+  const bounds = { firstOffset: extent.deletedOffset, endOffset: logEndOffset };
+  const lost = union(intersection([...extent.missing, ...found.damage.offsets("lost")], bounds));
+  const recorded = intersection(found.checkpoint?.lost ?? [], bounds);
+  const hasLossChanged = difference(lost, recorded).length + difference(recorded, lost).length > 0;
   return {
     ...extent,
     lost,
     isEndUnknown: isEndUnknown(found),
     kept,
     unsyncedPosition: handover?.syncedOffset === logEndOffset ? null : unsyncedPositionOf(found, logEndOffset),
-    isCheckpointRight: !hasNewLoss && isCheckpointRight(found, extent, leaderEpoch),
-    suspectOffsets: suspectOffsetsOf(found, extent, kept, lost),
+    isCheckpointRight: !hasLossChanged && !found.isListOutdated && isCheckpointRight(found, extent, leaderEpoch),
     leftovers: leftoversOf(found, { ...extent, lost }, new Set([...stems, segmentStem(leaderEpoch, logEndOffset)])),
   };
 }
@@ -81,7 +79,7 @@ function extentFound(found: FoundLog): Extent {
   const formerStart = manifest?.logStartOffset ?? checkpoint?.logStartOffset ?? 0;
   const highWatermark = manifest?.highWatermark ?? 0;
   const { logStartOffset, logEndOffset } = extentOf({
-    data: dataOf(segments),
+    data: dataOf(found),
     lastBaseOffset: segments.at(-1)?.baseOffset ?? 0,
     manifest: { logStartOffset: formerStart, highWatermark },
     checkpointHighWatermark: checkpoint?.highWatermark ?? null,
@@ -99,28 +97,23 @@ function extentFound(found: FoundLog): Extent {
   noteMissing(logEndOffset, Math.max(end, highWatermark));
   // An empty log starts at its end, unless it awaits records of a damaged WAL. Advancing the log start offset would
   // then hide the loss from consumers, and exclude the records if they are recovered.
-  const start = logStartOffset === logEndOffset && !segments.at(-1)?.awaitedOffset ? end : logStartOffset;
+  const start = logStartOffset === logEndOffset && !awaitsWal(found, segments.at(-1)) ? end : logStartOffset;
   // Do not move the log start offset past missing records that the backup has: they would count as deleted.
   const [healable] = intersection(backedUp ? [backedUp] : [], { firstOffset: formerStart, endOffset: start });
   const served = { logStartOffset: healable?.firstOffset ?? start, logEndOffset: end };
   return { ...served, deletedOffset: Math.min(deletedOffset, served.logStartOffset), missing };
 }
 
-function lostOffsetsOf({ segments, expectedSizes, scan, stillLost }: FoundLog, extent: Extent): OffsetRange[] {
-  const names = new Set(segments.map(({ logPath }) => basename(logPath)));
-  const vanished = [...expectedSizes].filter(([name, bytes]) => bytes > 0 && !names.has(name)).map(([name]) => {
-    const firstOffset = parseSegmentFileName(name)?.baseOffset ?? Infinity;
-    return { firstOffset, endOffset: segments.find(({ baseOffset }) => baseOffset >= firstOffset)?.baseOffset ?? 0 };
-  });
-  const bounds = { firstOffset: extent.deletedOffset, endOffset: extent.logEndOffset };
-  return union(intersection([...extent.missing, ...vanished, ...scan.gaps, ...stillLost], bounds));
+/** Whether a segment lacks records of a damaged write-ahead log. */
+export function awaitsWal({ awaited }: FoundLog, segment: Segment | undefined): boolean {
+  return awaited.some(({ baseOffset }) => baseOffset === segment?.baseOffset);
 }
 
 /** Returns the file that awaits a good copy of a crashed leader's last segment, or null. See `LostSegment`. */
 export function lostSegmentFile(folder: string, found: FoundLog): Replacement | null {
   const last = found.segments.at(-1);
   const patch = found.replay.patches.at(-1);
-  if (last && patch && !found.newlyAwaited && found.scan.gaps.some(({ endOffset }) => endOffset > last.baseOffset)) {
+  if (last && patch && !found.newlyAwaited && found.damage.has("lost", last)) {
     const { epoch, baseOffset } = last;
     return {
       path: `${folder}/${lostSegmentName({ epoch, baseOffset, position: patch.position })}`,
@@ -137,8 +130,9 @@ export function lostSegmentFile(folder: string, found: FoundLog): Replacement | 
 }
 
 /** Returns the offset range of the segments, or null if all are empty and await no records. */
-function dataOf(segments: readonly Segment[]): { startOffset: number; endOffset: number } | null {
-  const first = segments.find((segment) => !segment.isLoaded || segment.sizeBytes > 0 || segment.awaitedOffset > 0);
+function dataOf(found: FoundLog): { startOffset: number; endOffset: number } | null {
+  const { segments } = found;
+  const first = segments.find((segment) => !segment.isLoaded || segment.sizeBytes > 0 || awaitsWal(found, segment));
   return first === undefined
     ? null
     : { startOffset: first.baseOffset, endOffset: segments[segments.length - 1].endOffset };
@@ -150,9 +144,9 @@ function isEndUnknown(found: FoundLog): boolean {
 }
 
 /** Unsynced data begins at the checkpoint at the earliest, and is at most {@link MAX_UNSYNCED_BYTES} long. */
-function unsyncedPositionOf({ segments, scan, replay }: FoundLog, logEndOffset: number): number | null {
+function unsyncedPositionOf({ segments, missing, scan, replay }: FoundLog, logEndOffset: number): number | null {
   const last = segments.at(-1);
-  if (last === undefined || last.isRemote || scan.atCheckpoint || logEndOffset === 0) return null;
+  if (last === undefined || last.isRemote || missing.has(last) || scan.atCheckpoint || logEndOffset === 0) return null;
   // No rewrite is needed if the WAL replay reaches the log end: the bytes before a log's WAL entries are synced.
   const isReplayed = replay.patches.some(({ position, bytes }) =>
     position <= scan.unsyncedPosition && position + bytes.length >= last.sizeBytes
@@ -173,47 +167,27 @@ function isCheckpointRight(found: FoundLog, extent: Extent, leaderEpoch: number)
     Math.max(extent.logStartOffset, checkpoint?.highWatermark ?? 0) <= snapshotOffset && snapshotOffset <= foundEnd;
 }
 
-/** Returns a test for damage without I/O: a .log file is too short, or a `.remote` file is invalid or lacks offsets. */
-export function suspicionBy(expectedSizes: SegmentSizes): (segment: Segment) => boolean {
-  return ({ logPath, sizeBytes, stub, endOffset }) =>
-    sizeBytes < (expectedSizes.get(basename(logPath)) ?? 0) || stub?.url === "" ||
-    (stub?.records?.endOffset ?? endOffset) < endOffset;
-}
-
-function suspectOffsetsOf(
-  found: FoundLog,
-  { logStartOffset, logEndOffset }: LogExtent,
-  kept: readonly Segment[],
-  lost: readonly OffsetRange[],
-): number[] {
-  const isSuspect = suspicionBy(found.expectedSizes);
-  const suspects = kept.filter((one) =>
-    one.isDamaged || one.awaitedOffset > logStartOffset || (one.isLoaded && isSuspect(one))
-  );
-  return [
-    ...lost.flatMap(({ firstOffset, endOffset }) => [firstOffset, endOffset - 1]),
-    ...found.state.orphans.map(({ name }) => parseSegmentFileName(name)!.baseOffset),
-    ...suspects.map(({ baseOffset }) => Math.max(baseOffset, logStartOffset)),
-    (kept[0]?.baseOffset ?? logEndOffset) - 1,
-  ].filter((offset) => offset >= logStartOffset && offset < logEndOffset);
-}
-
 /** @param stems the file names, without suffix, of the segments that stay in the log */
 function leftoversOf(
-  { state, names, awaited }: FoundLog,
-  { deletedOffset, lost }: Pick<TakeoverPlan, "deletedOffset" | "lost">,
+  { segments, names, awaited }: FoundLog,
+  { deletedOffset, logStartOffset, lost }: Pick<TakeoverPlan, "deletedOffset" | "logStartOffset" | "lost">,
   stems: ReadonlySet<string>,
 ): Leftover[] {
-  const dead = new Set(state.segments.filter(({ live }) => !live).map(({ stem }) => segmentFileName(stem, "log")));
+  const deleted = new Set(segments.filter(({ endOffset }) => endOffset <= deletedOffset).map(({ logPath }) => basename(logPath)));
+  const firstKept = segments.find(({ endOffset }) => endOffset > logStartOffset)?.baseOffset ?? logStartOffset;
   const awaitedNames = awaited.map(awaitedWalName);
   return [...names].flatMap((name): Leftover | [] => {
-    if (parseSegmentFileName(name) !== null) {
-      return stems.has(stemOfFile(name)) ? [] : { name, kind: dead.has(name) ? "dead segment" : "other" };
+    const file = parseSegmentFileName(name);
+    if (file !== null) {
+      // The files in front of the log may be put back at any time, unless their records are deleted.
+      const mayReturn = file.baseOffset < firstKept && deletedOffset < firstKept && !deleted.has(name);
+      if (stems.has(stemOfFile(name)) || mayReturn) return [];
+      return { name, kind: file.suffix === "log" && !deleted.has(name) ? "dead segment" : "other" };
     }
     if (parseWalPointer(name) !== null) return { name, kind: "WAL pointer" };
     const isNoLongerAwaited = parseAwaitedWal(name) !== null && !awaitedNames.includes(name);
     const isDeleted = (parseLostSegment(name)?.baseOffset ?? Infinity) < deletedOffset;
-    const isSettled = name === GIVEN_UP_NAME && lost.length === 0;
+    const isSettled = (name === GIVEN_UP_NAME && lost.length === 0) || parseUnreadable(name) !== null;
     return isNoLongerAwaited || isDeleted || isSettled || isTemporaryName(name) ? { name, kind: "other" } : [];
   });
 }

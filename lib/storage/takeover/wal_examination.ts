@@ -14,16 +14,16 @@ import {
   type SegmentState,
   type WalPointer,
 } from "../../partition_state.ts";
-import { nextOffset, sizeInBytes } from "../../protocol/records/batch.ts";
 import { folderOf } from "../../volume/disk/atomic_replace.ts";
 import type { DiskError } from "../../volume/disk/disk.ts";
 import { DELETED_FOLDER } from "../../volume/layout.ts";
 import type { ScanSource } from "../segment/batch_scan.ts";
-import { checkRecords, closingBatch } from "../segment/record_check.ts";
+import { checkRecords, closingBatch, wholeSegment } from "../segment/record_check.ts";
 import { SKIPPED_OFFSETS } from "../segment/segment.ts";
 import { readManifest } from "../side_files/manifest.ts";
 import { readCheckpoint } from "../side_files/recovery_checkpoint.ts";
 import type { LoggedPiece, LoggedTail, WalReader, WalSource } from "../wal/wal_reader.ts";
+import { scanToEnd } from "./recovery_scan.ts";
 
 export interface Examiner extends Omit<WalSource, "dataFolder"> {
   readonly walReader: WalReader;
@@ -136,12 +136,12 @@ export async function examineSealed(
   const hasSkipped = endOffset - baseOffset >= SKIPPED_OFFSETS;
   // A takeover skipped 2³¹ offsets because the log end was unknown. If the WAL now shows that the log ended at, say,
   // 103, nothing from 103 on was acknowledged. Cut the segment there, and end it with an empty batch.
-  const hasEnd = hasSkipped && tail.isEndKnown && end.offset >= syncedOffset;
+  const hasEnd = hasSkipped && tail.isEndKnown && end.nextOffset >= syncedOffset;
   const closing = { position: end.position, bytes: closingBatch(baseOffset, endOffset) };
   const mended = hasEnd
     ? { patches: [...patches, closing], sizeBytes: closing.position + closing.bytes.length }
     : { patches, sizeBytes };
-  const gapsAfter = intersection(gaps, { ...served, endOffset: hasEnd ? end.offset : endOffset });
+  const gapsAfter = intersection(gaps, { ...served, endOffset: hasEnd ? end.nextOffset : endOffset });
   const isBetter = difference(gapsBefore, gapsAfter).length > 0;
   return { mended: isBetter ? mended : null, gaps: gapsAfter };
 }
@@ -194,8 +194,7 @@ function patchesFor({ baseOffset }: { readonly baseOffset: number }, pieces: rea
 /**
  * Finds the missing offsets of a segment as if the patches were written. The last segment is checked from the
  * checkpoint on, if that lies in the segment, and always ends with a gap up to Infinity.
- * @returns the gaps, the patched size, and the log's `end`, which is at the first gap from `syncedOffset` on. With
- *   offsets 0–100 and 102, the end is 101 if `syncedOffset` is 101 (a torn write), and 103 if it is 103 (101 is lost).
+ * @returns the gaps, the patched size, and the `end` that a takeover would find if the segment were the last.
  */
 async function checkPatched(
   { disk, folder }: Pick<Examiner, "disk" | "folder">,
@@ -210,19 +209,12 @@ async function checkPatched(
     const sizeBytes = patchedSize(fileBytes, patches);
     const isCheckpointed = segment.endOffset === null && checkpoint?.segmentBase === segment.baseOffset &&
       checkpoint.leaderEpoch === segment.epoch && checkpoint.position <= fileBytes;
-    let end = isCheckpointed
-      ? { position: checkpoint.position, offset: checkpoint.highWatermark }
-      : { position: 0, offset: segment.baseOffset };
-    const range = {
-      position: end.position,
-      minOffset: end.offset,
-      endPosition: sizeBytes,
-      endOffset: segment.endOffset ?? Infinity,
-    };
-    const { gaps } = await checkRecords(patchedSource(file, patches, sizeBytes), range, (bytes, start, position) => {
-      if (position !== end.position && end.offset >= syncedOffset) return;
-      end = { position: position + sizeInBytes(bytes, start), offset: nextOffset(bytes, start) };
-    });
+    const start = isCheckpointed ? { position: checkpoint.position, minOffset: checkpoint.highWatermark } : {};
+    const whole = wholeSegment({ ...segment, endOffset: segment.endOffset ?? Infinity }, sizeBytes);
+    const range = { ...whole, ...start, verify: "checksums" as const, onCorrected() {} };
+    const source = patchedSource(file, patches, sizeBytes);
+    const { gaps } = await checkRecords(source, range);
+    const end = await scanToEnd(source, range, { epoch: segment.epoch, syncedOffset, isSealed: false }, () => {});
     return { gaps, sizeBytes, end };
   } finally {
     await file.close();

@@ -67,7 +67,8 @@ interface Cuts {
 
 /** Replaces a partition's damaged segments from the backup. */
 export interface PartitionHealer {
-  heal(partition: Partition, acceptsLosses: boolean): Promise<void>;
+  heal(partition: Partition): Promise<void>;
+  acceptLosses(partition: Partition): Promise<void>;
 }
 
 export interface SnapshotParticipantOptions extends Platform {
@@ -124,7 +125,7 @@ export class SnapshotParticipant {
     const { partitions, healer } = this.options;
     for (const [partition, some] of Map.groupBy(suspects, (one) => partitions.get(one.topic, one.partition))) {
       for (const { offset } of some) if (offset >= 0) partition?.openLog?.suspect(offset);
-      if (partition) await healer?.heal(partition, acceptsLosses);
+      if (partition) await (acceptsLosses ? healer?.acceptLosses(partition) : healer?.heal(partition));
     }
   }
 

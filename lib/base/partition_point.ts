@@ -1,0 +1,12 @@
+/** Binary search. */
+
+/** Returns the number of leading items that satisfy `isBefore`. No later item may satisfy it. */
+export function partitionPoint<T>(items: readonly T[], isBefore: (item: T) => boolean): number {
+  let low = 0;
+  for (let high = items.length; low < high;) {
+    const middle = (low + high) >>> 1;
+    if (isBefore(items[middle])) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}

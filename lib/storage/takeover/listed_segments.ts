@@ -1,0 +1,96 @@
+/**
+ * Which segments a log should have. The checkpoint lists those up to its own, and the manifest those that takeovers have
+ * begun since. A listed segment without a file stays in the log as an empty one. So it still ends the segment before it,
+ * in which a deposed leader may have written to the same offsets, and it keeps its `.txnindex`.
+ */
+
+import { partitionPoint } from "../../base/partition_point.ts";
+import {
+  CLEANER_CHECKPOINT_NAME,
+  logFileName,
+  parseSegmentFileName,
+  partitionStateOf,
+  segmentFileName,
+  type SegmentState,
+  stemOfFile,
+} from "../../partition_state.ts";
+import { baseOffset } from "../../protocol/records/batch.ts";
+import type { Fence } from "../../volume/fence.ts";
+import { stubPathOf } from "../remote/stub.ts";
+import { checkRecords, wholeSegment } from "../segment/record_check.ts";
+import { isWrittenBy } from "../segment/sync_evidence.ts";
+import type { Manifest } from "../side_files/manifest.ts";
+import type { RecoveryCheckpoint, SegmentSizes } from "../side_files/recovery_checkpoint.ts";
+import type { PartitionFolder } from "./partition_folder.ts";
+
+/** Whether the last leader kept the lists complete. Up to 0.6.0, a leader compacts without a new checkpoint. */
+export function hasCompleteLists(manifest: Manifest | null): boolean {
+  return manifest !== null && parseSegmentFileName(manifest.segments?.at(-1) ?? "")?.epoch === manifest.epoch;
+}
+
+/** Returns the .log files that should exist, each with its size, or 0 if that is not known. */
+export function listedSizes(checkpoint: RecoveryCheckpoint | null, manifest: Manifest | null = null): SegmentSizes {
+  const begun = hasCompleteLists(manifest) ? manifest!.segments! : [];
+  const later = begun.filter((name) => parseSegmentFileName(name)!.baseOffset >= (checkpoint?.segmentBase ?? 0));
+  const sizes = new Map(checkpoint?.sealedSizes);
+  for (const name of later) sizes.set(name, 0);
+  if (checkpoint?.sealedSizes === undefined) return sizes;
+  return sizes.set(logFileName(checkpoint.leaderEpoch ?? 0, checkpoint.segmentBase), checkpoint.position);
+}
+
+/** Returns the names of the listed .log files that are missing, except those in front of the first segment. */
+export function missingSegments({ state: { live, orphans }, names }: PartitionFolder, listed: SegmentSizes): string[] {
+  // Version 0.6.0 lists only the newest segments, but a `.txnindex` between two segments also shows a loss.
+  const indexed = orphans.map(({ name }) => name).filter((name) =>
+    name.endsWith(".txnindex") && parseSegmentFileName(name)!.baseOffset < (live.at(-1)?.baseOffset ?? 0)
+  );
+  return [...listed.keys(), ...indexed.map((name) => segmentFileName(stemOfFile(name), "log"))].filter((name) => {
+    if (names.has(name) || names.has(stubPathOf(name))) return false;
+    const { epoch, baseOffset } = parseSegmentFileName(name)!;
+    const before = live[partitionPoint(live, (segment) => segment.baseOffset <= baseOffset) - 1];
+    // A later leader has replaced the segment, if that leader's own begins at or before the same offset.
+    return before !== undefined && before.epoch <= epoch;
+  });
+}
+
+/** Returns the live segments, with the missing ones unless compaction has merged those. @throws {DiskError} */
+export async function expectedSegments(
+  fence: Fence,
+  folder: PartitionFolder,
+  missingNames: readonly string[],
+): Promise<readonly SegmentState[]> {
+  const { state, names } = folder;
+  if (missingNames.length === 0) return state.live;
+  const liveWith = (more: readonly string[]) => partitionStateOf([...names, ...more].map((name) => ({ name, size: 0 }))).live;
+  const live = liveWith(missingNames);
+  if (!names.has(CLEANER_CHECKPOINT_NAME)) return live;
+  const missing = new Set(missingNames);
+  const nameOf = ({ stem }: SegmentState) => segmentFileName(stem, "log");
+  const unmerged: string[] = [];
+  for (const [at, segment] of live.entries()) {
+    if (at > 0 && missing.has(nameOf(segment))) continue;
+    const end = live.findIndex((one, index) => index > at && !missing.has(nameOf(one)));
+    const following = live.slice(at + 1, end < 0 ? undefined : end);
+    const mayHaveMerged = following.length > 0 && names.has(nameOf(segment));
+    const mergedOffset = mayHaveMerged ? await lastMergedOffset(fence, segment, following) : -1;
+    unmerged.push(...[segment, ...following].filter((one) => one === segment || one.baseOffset > mergedOffset).map(nameOf));
+  }
+  return liveWith(unmerged.filter((name) => missing.has(name)));
+}
+
+/** Returns the base offset of the last batch that compaction has moved from `following` into `segment`, or −1. */
+async function lastMergedOffset(fence: Fence, segment: SegmentState, following: readonly SegmentState[]) {
+  const file = await fence.openUnchecked(`${fence.folder}/${segmentFileName(segment.stem, "log")}`, "read");
+  try {
+    let mergedOffset = -1;
+    const endOffset = following.at(-1)!.endOffset ?? Number.MAX_SAFE_INTEGER;
+    await checkRecords(file, wholeSegment({ ...segment, endOffset }, await file.size()), (bytes, start) => {
+      const origin = following.findLast((one) => one.baseOffset <= baseOffset(bytes, start));
+      const isLateWrite = origin !== undefined && origin.epoch > segment.epoch && isWrittenBy(bytes, start, segment.epoch);
+      if (origin !== undefined && !isLateWrite) mergedOffset = baseOffset(bytes, start);
+    });
+    return mergedOffset;
+  } finally {
+    await file.close();
+  }
+}
