@@ -51,6 +51,8 @@ const RETRY_AFTER_MS = 2000;
 /** Requests wait only this early in an open, or a request that names many slow partitions would wait for each in turn. */
 const AWAITED_OPEN_MS = 2000;
 
+const INTACT: PartitionDamage = { lost: [], undecided: [] };
+
 export interface PartitionsOptions {
   readonly disk: Disk;
   readonly clock: Clock;
@@ -115,6 +117,13 @@ interface Predecessor {
   readonly closed: Promise<void>;
   /** See {@link Partition.failure}. */
   readonly failure: string | null;
+  readonly damage: PartitionDamage | undefined;
+}
+
+/** The offsets that consumers cannot read. See `PartitionLog`. */
+export interface PartitionDamage {
+  readonly lost: readonly OffsetRange[];
+  readonly undecided: readonly OffsetRange[];
 }
 
 /** `failure` is that of an earlier attempt or epoch. Times are monotonic ms. */
@@ -166,6 +175,7 @@ export class Partition implements ReadablePartition, AssignedPartition {
   /** Shared by the requests that wait for the takeover, since clients retry thousands of partitions many times a second. */
   #wait: Promise<PartitionLog | ErrorCode> | null = null;
   readonly #assignedMs: number;
+  readonly #formerDamage: PartitionDamage;
   #stepStartMs = 0;
   // Cached: only the leader moves the files, and those of an unopened partition do not change.
   #directory: string | null = null;
@@ -182,6 +192,7 @@ export class Partition implements ReadablePartition, AssignedPartition {
     this.arrival = assigned.arrival;
     this.#assignedMs = options.clock.monotonicMs();
     this.#settled = predecessor.closed;
+    this.#formerDamage = predecessor.damage ?? INTACT;
     this.#state = { name: "unopened", log: null, failure: predecessor.failure };
     this.#entered = { sinceMs: options.clock.wallMs(), why: "opens on first use" };
   }
@@ -561,9 +572,10 @@ export class Partition implements ReadablePartition, AssignedPartition {
     return this.options.backup?.changes.lagMs(this) ?? 0;
   }
 
-  /** The offsets that consumers cannot read, as far as the log knows or knew. See `PartitionLog`. */
-  get damage(): { readonly lost: readonly OffsetRange[]; readonly undecided: readonly OffsetRange[] } {
-    return { lost: this.#lastLog?.lostOffsets ?? [], undecided: this.#lastLog?.undecidedOffsets ?? [] };
+  /** What the log knows or knew of its damage. Until the log is open, what the previous epoch in this process knew. */
+  get damage(): PartitionDamage {
+    const log = this.#lastLog;
+    return log === null ? this.#formerDamage : { lost: log.lostOffsets, undecided: log.undecidedOffsets };
   }
 
   /** The number of ranges in {@link damage}. A failure to read or heal a segment counts as one, if there is no other. */

@@ -60,11 +60,13 @@ export class Partitions {
   /** Starts leading a partition, without opening it yet. Its previous epoch in this process is closed without writing. */
   lead(assigned: AssignedPartition): Partition {
     const { topic, index } = assigned;
-    const failure = this.get(topic, index)?.failure ?? null;
+    const former = this.get(topic, index);
+    const failure = former?.failure ?? null;
+    const damage = former?.topicId === assigned.topicId ? former.damage : undefined;
     const closed = this.drop(topic, index);
     let partitions = this.#topics.get(topic);
     if (partitions === undefined) this.#topics.set(topic, partitions = new Map());
-    const partition = new Partition(this.#shared, assigned, { closed, failure });
+    const partition = new Partition(this.#shared, assigned, { closed, failure, damage });
     this.options.backup?.changes.lead(partition);
     partitions.set(index, partition);
     if (this.#damaged.delete(`${topic}/${index}`)) void this.takeovers.openWhenRoom(partition);

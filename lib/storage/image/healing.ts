@@ -199,8 +199,8 @@ class Healing {
     const { state, sync, indexing, exclusively } = this.parts;
     const { live } = (await readPartitionFolder(state.disk, state.folder)).state;
     // A file that has been put back is not given up.
-    this.#haveFilesChanged = live.some(({ baseOffset }) =>
-      state.damage.next("lost", baseOffset) === baseOffset && state.segments.floor(baseOffset).baseOffset !== baseOffset &&
+    this.#haveFilesChanged = live.some(({ baseOffset, logBytes, isRemote }) =>
+      (logBytes > 0 || isRemote) && state.damage.next("lost", baseOffset) === baseOffset && state.segments.floor(baseOffset).baseOffset !== baseOffset &&
       baseOffset >= state.manifest.logStartOffset
     );
     if (this.#haveFilesChanged) return this;

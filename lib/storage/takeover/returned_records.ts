@@ -65,7 +65,10 @@ export async function findReturned(segments: readonly Segment[], damage: LogDama
   let hasTransactions = false;
   const examine = async (segment: Segment) => {
     await segment.load();
-    if (!damage.has("lost", segment) && segment.sizeBytes === segment.listed.bytes) return;
+    const isListed = segment.listed.bytes === 0 || segment.sizeBytes === segment.listed.bytes;
+    if (isListed && !damage.has("lost", segment)) return;
+    // The copy that an earlier takeover has accepted may have been incomplete, like a last write that never finished.
+    if (!isListed && hasSkipped(segment)) damage.add("lost", [rangeOf(segment)]);
     const givenUp = damage.offsets("given-up");
     let found: OffsetRange[] = [];
     const range = { ...segment.range("checksums"), onCorrected() {} };
@@ -81,8 +84,13 @@ export async function findReturned(segments: readonly Segment[], damage: LogDama
     damage.remove("given-up", found);
     if (gaps.length === 0 && !segment.listed.isCompacted) segment.listed.bytes = 0;
   };
-  for (const segment of segments.filter((one) => damage.has("lost", one) || damage.has("given-up", one))) {
-    if (!segment.isRemote) await examine(segment).catch(ignoreDiskError);
+  for (const segment of segments.filter(({ isRemote }) => !isRemote)) {
+    const hasLacked = damage.has("lost", segment) || damage.has("given-up", segment) || hasSkipped(segment);
+    if (hasLacked) await examine(segment).catch(ignoreDiskError);
   }
   return { returned: union(returned), hasTransactions };
+}
+
+function hasSkipped({ baseOffset, endOffset }: Segment): boolean {
+  return endOffset !== Infinity && endOffset - baseOffset >= SKIPPED_OFFSETS;
 }

@@ -85,7 +85,12 @@ export class RepairBroker {
         },
       },
     });
-    this.#health = new BrokerHealth(platform.clock, guardedDisk, Infinity, new LimitHits(platform.clock, platform.logger));
+    this.#health = new BrokerHealth(
+      platform.clock,
+      guardedDisk,
+      Infinity,
+      new LimitHits(platform.clock, platform.logger),
+    );
     this.#health.joined({
       membership: { ...membership, superseded: new Promise(() => {}), sinceRenewalMs: () => 0, lastLoss: null },
       controller: { reportedProblems: [] },

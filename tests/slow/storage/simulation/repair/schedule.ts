@@ -5,6 +5,7 @@
  */
 
 import { findDamage } from "../../../../../lib/admin/repair.ts";
+import { afterMicrotasks } from "../../../../../lib/base/clock.ts";
 import { parseSegmentFileName, segmentFileName, stemOfFile } from "../../../../../lib/partition_state.ts";
 import { ignoreDiskError } from "../../../../../lib/volume/disk/disk.ts";
 import { SeededRandom } from "../../../../support/simulation/seeded_random.ts";
@@ -114,6 +115,7 @@ class Schedule {
       ["repair", 3, () => this.#repair()],
       ["stop", 1, () => this.#stop()],
       ["restart", 5, () => this.#stop().then(() => this.#start())],
+      ["restart while reads fail", 2, () => this.#restartWhileReadsFail()],
       ["move", 1, withBroker(async () => await this.#start({ handover: await this.#stop() }))],
       ["kill", 2, () => world.kill()],
       ["cut the power", 1, () => this.#cutPower()],
@@ -124,7 +126,7 @@ class Schedule {
     const { world, world: { files, model } } = this;
     world.trace.push(name);
     await step();
-    await world.disk.settle();
+    await afterMicrotasks();
     this.#noteEpochs();
     const stored = files.allIds();
     for (const sent of [...this.#stored.difference(stored)].map((id) => model.sent[id])) {
@@ -226,9 +228,8 @@ class Schedule {
     return flipped;
   }
 
-  #failReads(): void {
+  #failReads(log = this.#pickLog(), durationMs = this.random.pick([1000, 7000, 7000, 30_000, Infinity])): void {
     const { world, random } = this;
-    const log = this.#pickLog();
     const name = log && random.pick([log, log, log, segmentFileName(stemOfFile(log), "txnindex")]);
     const file = random.chance(0.15) ? null : world.files.get(name ?? "")?.identity;
     if (file === undefined) return;
@@ -238,10 +239,19 @@ class Schedule {
       kind: random.pick(["io", "io", "io", "io", "permission", "stale", "no-descriptor"]),
       probability: random.pick([1, 1, 0.4]),
       victims: random.pick([["broker", "command"], ["broker", "command"], ["broker"], ["command"]]),
-      untilMs: world.clock.monotonicMs() + random.pick([1000, 7000, 7000, 30_000, Infinity]),
+      untilMs: world.clock.monotonicMs() + durationMs,
     };
     world.trace.push(`    ${file === null ? "all files" : name}: ${JSON.stringify({ ...fault, file: undefined })}`);
     world.faults.push(fault);
+  }
+
+  /** The volume has a bad spell just when the operator has put files back. */
+  async #restartWhileReadsFail(): Promise<void> {
+    await this.#stop();
+    this.#putBack();
+    this.#failReads(this.#recent[0], 3000);
+    await this.#start();
+    await this.world.pass(this.random.pick([500, 8000]));
   }
 
   /** A leader's write hangs. Another broker takes over and writes, and then the first write lands. */

@@ -1,6 +1,6 @@
 /** The volume, the clock and the broker process of one schedule, and the clients that feed the model. */
 
-import { nextTurn } from "../../../../../lib/base/clock.ts";
+import { afterMicrotasks, nextTurn } from "../../../../../lib/base/clock.ts";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import type { Logger } from "../../../../../lib/base/observability/logger.ts";
 import type { OffsetRange } from "../../../../../lib/base/offset_range.ts";
@@ -107,7 +107,7 @@ export class World {
     work.finally(() => isDone = true).catch(() => {});
     const isOver = () => isDone || this.#gate === null;
     for (let waitedMs = 0, stepMs = 2; waitedMs < HANG_MS; waitedMs += stepMs, stepMs = Math.min(2 * stepMs, 500)) {
-      await this.disk.settle();
+      await afterMicrotasks();
       for (let idle = 0; yields && idle < IDLE_TURNS && !isOver(); idle++) {
         const { operations } = this.disk;
         await nextTurn();
@@ -122,7 +122,7 @@ export class World {
   async pass(ms: number): Promise<void> {
     for (let passedMs = 0; passedMs < ms; passedMs += 500) {
       this.clock.advance(Math.min(500, ms - passedMs));
-      await this.disk.settle();
+      await afterMicrotasks();
     }
   }
 
@@ -144,7 +144,11 @@ export class World {
       const log = await this.log();
       if (offset < 0) offset = log?.logStartOffset ?? -1;
       const read = log && await this.run(Promise.resolve(log.read({ offset, maxBytes, minOneBatch: true, limit })));
-      if (read?.kind === "batches" && offset >= read[limit]) return { isolation, ids, passed, failure: null };
+      // The last stable offset may lie inside a gap.
+      const waits = read?.kind === "batches" && read.bytes.length === 0 && read[limit] < read.highWatermark;
+      if (read?.kind === "batches" && (offset >= read[limit] || waits)) {
+        return { isolation, ids, passed, failure: null };
+      }
       const endOffset = read?.kind === "batches" ? this.#deliver(read, offset, isolation, ids) : offset;
       if (endOffset > offset) {
         passed.push({ firstOffset: offset, endOffset });
