@@ -2,10 +2,12 @@
 
 import type { Random } from "../../base/clock.ts";
 import { intersection, rangeOf } from "../../base/offset_range.ts";
-import { partitionStateOf, segmentFileName } from "../../partition_state.ts";
+import { segmentFileName } from "../../partition_state.ts";
 import { type VerifiableSegment, verifySealed } from "../../storage/log/sealed_verification.ts";
+import { listedPartitionFolder } from "../../storage/takeover/partition_folder.ts";
 import { DiskError, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";
+import { mayLackRecords } from "./lost_records.ts";
 import type { Partition } from "./partition.ts";
 
 export interface VerificationOptions {
@@ -18,8 +20,9 @@ export interface VerificationOptions {
 /** Verifies the sealed segments once, and has the log examine those that are or were damaged. @throws {DiskError} */
 export async function verifyLog(partition: Partition, options: VerificationOptions): Promise<void> {
   const { disk, random, paced } = options;
+  const listed = partition.openLog === null ? await listSealed(partition, options) : [];
   const log = partition.openLog;
-  const segments = log?.sealedSegments() ?? await listSealed(partition, options);
+  const segments = log?.sealedSegments() ?? listed;
   for (const segment of rotateRandomly(segments, random)) {
     let isDamaged = true;
     try {
@@ -46,17 +49,18 @@ export function rotateRandomly<T>(items: readonly T[], random: Random): T[] {
   return [...items.slice(first), ...items.slice(0, first)];
 }
 
-/** Returns the sealed segments of an unopened partition. */
+/** Returns the sealed segments of an unopened partition. Opens the partition if a segment seems to be missing. */
 async function listSealed(partition: Partition, { disk, paced }: VerificationOptions): Promise<VerifiableSegment[]> {
   const folder = await partition.located();
-  const { live } = partitionStateOf((await disk.list(folder)).map(({ name }) => ({ name, size: 0 })));
+  const listed = listedPartitionFolder(await disk.list(folder));
+  if (await mayLackRecords(disk, folder, listed)) await partition.opened();
   await paced(0);
   // An open log may compact or remove the files.
   const lend = <T>(read: () => Promise<T>) =>
     partition.state === "unopened" || partition.failedToOpen
       ? read()
       : Promise.reject(new DiskError("closed", "verify", folder));
-  return live.flatMap(({ stem, baseOffset, endOffset, isRemote }) =>
+  return listed.state.live.flatMap(({ stem, baseOffset, endOffset, isRemote }) =>
     endOffset === null || isRemote
       ? []
       : { logPath: `${folder}/${segmentFileName(stem, "log")}`, baseOffset, endOffset, lend }

@@ -247,7 +247,11 @@ class Healing {
     const { damage, logger, fence, folder } = this.#state;
     const message = damage.backup ? "damaged records are not in the backup" : "synced records are damaged";
     for (const range of this.#remaining) logger.error(message, { folder, ...range });
-    if (this.#haveFilesChanged && !this.helps) this.#state.stall("healed", "segments were put back or removed");
+    if (this.#haveFilesChanged && !this.helps) {
+      // Without a checkpoint, the takeover would take damage at the log end for a write that never finished.
+      await this.parts.exclusively(({ flush }) => this.parts.sync.checkpoint(flush));
+      this.#state.stall("healed", "segments were put back or removed");
+    }
     if (!this.helps) return [];
     const temporaries = new Map<HealedSegment, TemporaryPath>();
     try {

@@ -64,6 +64,7 @@ export class Model {
   /** The offsets that `kaas repair` has shown to a person, who then agreed. */
   readonly givenUp: OffsetRange[] = [];
   readonly #byOffset = new Map<number, Sent[]>();
+  #mayRemoveSegments = false;
 
   send(fields: Pick<Sent, "key" | "transaction" | "timestampMs" | "leaderEpoch" | "beginsWrite">): Sent {
     const state = { offset: null, isAcknowledged: false, isRemovable: false, isForgettable: false };
@@ -100,15 +101,18 @@ export class Model {
   }
 
   deleting(endOffset: number): void {
+    this.#mayRemoveSegments = true;
     for (const sent of this.sent) sent.isRemovable ||= sent.offset !== null && sent.offset < endOffset;
   }
 
   expiring(beforeMs: number): void {
+    this.#mayRemoveSegments = true;
     for (const sent of this.sent) sent.isRemovable ||= sent.timestampMs < beforeMs;
   }
 
   /** Compaction may remove markers, aborted records, and records whose key was sent again. */
   compacting(): void {
+    this.#mayRemoveSegments = true;
     const laterKeys = new Set<string>();
     for (const sent of this.sent.toReversed()) {
       const outcome = sent.transaction?.outcome;
@@ -136,6 +140,13 @@ export class Model {
 
   isGivenUp({ offset }: Sent): boolean {
     return this.givenUp.some((range) => contains(range, offset!));
+  }
+
+  /** Whether a valid copy of a record must stay on the volume, even if consumers no longer get it. */
+  mustKeep(sent: Sent): boolean {
+    // A file that is put back too late may have such a record past its end offset, where it goes with its segment.
+    const mayBeHidden = sent.isForgettable || this.isGivenUp(sent);
+    return sent.isAcknowledged && sent.key !== null && !sent.isRemovable && !(mayBeHidden && this.#mayRemoveSegments);
   }
 
   /** Returns the acknowledged records that should exist, and that the consumer did not get. */

@@ -132,7 +132,7 @@ class Schedule {
     for (const sent of [...this.#stored.difference(stored)].map((id) => model.sent[id])) {
       // Giving up the oldest segments is a deletion.
       const isDeleted = () => model.isGivenUp(sent) && files.logs().every((log) => log.baseOffset > sent.offset!);
-      if (sent.isAcknowledged && sent.key !== null && !sent.isRemovable && !isDeleted()) {
+      if (model.mustKeep(sent) && !isDeleted()) {
         throw new Violation("preservation", `no file has the valid batch of offset ${sent.offset} any more`);
       }
     }
@@ -302,6 +302,8 @@ class Schedule {
       trace.push(`    ${way} ${name}`);
       if (name.endsWith(".log")) this.#noteHarm(name, way !== "intact");
       files.put(name, way === "intact" ? good : way === "older" ? random.pick(older!) : this.#flawed(good, way));
+      // A copy from before a compaction may leave a transaction undecided for good.
+      if (way === "older" && this.#isCompacted) this.#isReversible = false;
       if (way === "intact") this.#goodCopies.delete(name);
       this.#removed = this.#removed.filter((removed) => removed.name !== name);
       this.#recent = [segmentFileName(stemOfFile(name), "log")];
