@@ -8,8 +8,7 @@ import { baseOffset, isControl, isTransactional, producerId } from "../../protoc
 import { readEndTransactionMarker } from "../../protocol/records/control.ts";
 import { readIfExists } from "../../volume/disk/atomic_replace.ts";
 import { DiskError, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
-import type { LogDamage } from "../log/log_damage.ts";
-import type { ProducerState } from "../side_files/producer_state.ts";
+import type { LogDamage } from "./log_damage.ts";
 import { AbortedTransactions } from "./aborted_transactions.ts";
 import { checkRecords, isBadSector, pastBadSectors } from "./record_check.ts";
 import type { Segment } from "./segment.ts";
@@ -21,7 +20,7 @@ export interface AbortedSource {
   /** Learns of the gaps that a scan of the log meets. */
   readonly damage: LogDamage;
   /** Learns of the transactions whose outcome the log does not show. */
-  readonly producers: Pick<ProducerState, "addUndecided">;
+  readonly producers: { addUndecided(ranges: readonly OffsetRange[]): void };
   /** Markers from this offset on are left out, because the caller's own scan finds them. */
   readonly replayedFrom?: number;
   /** Returns true to abort a scan of the log, so that a long scan does not delay a change of leader. */

@@ -22,7 +22,7 @@ import { DiskError, type FileHandle, ignoreGone, type ReadOnlyDisk } from "../..
 import type { Content } from "../../volume/disk/json_file.ts";
 import { type Fence, FencedError } from "../../volume/fence.ts";
 import type { LogConfig } from "../log/log_config.ts";
-import { type DamageOptions, LogDamage } from "../log/log_damage.ts";
+import { type DamageOptions, LogDamage } from "../segment/log_damage.ts";
 import type { StorageLogger } from "../log/log_state.ts";
 import type { StorageResources } from "../log/resources.ts";
 import { stubFile } from "../remote/stub.ts";

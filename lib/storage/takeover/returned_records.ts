@@ -5,7 +5,7 @@ import { logFileName, parseLostSegment } from "../../partition_state.ts";
 import { baseOffset, isTransactional, nextOffset } from "../../protocol/records/batch.ts";
 import { copyInto } from "../../volume/disk/copy_file.ts";
 import { ignoreDiskError } from "../../volume/disk/disk.ts";
-import type { LogDamage } from "../log/log_damage.ts";
+import type { LogDamage } from "../segment/log_damage.ts";
 import { checkRecords, pastBadSectors } from "../segment/record_check.ts";
 import { isFiller } from "../segment/salvage.ts";
 import { type Segment, SKIPPED_OFFSETS } from "../segment/segment.ts";

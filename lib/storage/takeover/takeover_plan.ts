@@ -173,16 +173,17 @@ function leftoversOf(
   { deletedOffset, logStartOffset, lost }: Pick<TakeoverPlan, "deletedOffset" | "logStartOffset" | "lost">,
   stems: ReadonlySet<string>,
 ): Leftover[] {
-  const deleted = new Set(segments.filter(({ endOffset }) => endOffset <= deletedOffset).map(({ logPath }) => basename(logPath)));
+  const live = new Map(segments.map((segment) => [basename(segment.logPath), segment]));
   const firstKept = segments.find(({ endOffset }) => endOffset > logStartOffset)?.baseOffset ?? logStartOffset;
   const awaitedNames = awaited.map(awaitedWalName);
   return [...names].flatMap((name): Leftover | [] => {
     const file = parseSegmentFileName(name);
     if (file !== null) {
       // The files in front of the log may be put back at any time, unless their records are deleted.
-      const mayReturn = file.baseOffset < firstKept && deletedOffset < firstKept && !deleted.has(name);
+      const endOffset = live.get(name)?.estimatedBytes ? live.get(name)!.endOffset : firstKept;
+      const mayReturn = file.baseOffset < firstKept && deletedOffset < endOffset;
       if (stems.has(stemOfFile(name)) || mayReturn) return [];
-      return { name, kind: file.suffix === "log" && !deleted.has(name) ? "dead segment" : "other" };
+      return { name, kind: file.suffix === "log" && !live.has(name) ? "dead segment" : "other" };
     }
     if (parseWalPointer(name) !== null) return { name, kind: "WAL pointer" };
     const isNoLongerAwaited = parseAwaitedWal(name) !== null && !awaitedNames.includes(name);

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../lib/base/errors.ts";
+import { logFileName } from "../../../lib/partition_state.ts";
 import {
   baseOffset,
   checkBatch,
@@ -292,7 +293,12 @@ storageTest(
     assert.equal(await waiting, ErrorCode.NONE);
     assert.equal(log.ending, "clean");
     bench.assertClosed();
-    assert.deepEqual(bench.json("manifest.json"), { epoch: 1, highWatermark: 3, logStartOffset: 0 });
+    assert.deepEqual(bench.json("manifest.json"), {
+      epoch: 1,
+      highWatermark: 3,
+      logStartOffset: 0,
+      segments: [logFileName(1, 0)],
+    });
     assert.equal(bench.json("producer-state.snapshot").offset, 3);
     const refused = log.append(batchOf(1), 0);
     assert.equal(refused.kind === "refused" && refused.errorCode, ErrorCode.NOT_LEADER_OR_FOLLOWER);
@@ -309,7 +315,12 @@ storageTest("A superseded leader closes its files without writing when it relinq
   append(old, batchOf(4));
   await old.relinquish();
   assert.equal(old.ending, "superseded");
-  assert.deepEqual(bench.json("manifest.json"), { epoch: 2, highWatermark: 2, logStartOffset: 0 });
+  assert.deepEqual(bench.json("manifest.json"), {
+    epoch: 2,
+    highWatermark: 2,
+    logStartOffset: 0,
+    segments: [logFileName(1, 0), logFileName(2, 2)],
+  });
   assert.deepEqual(await offsetsOf(successor), [0, 1, 2]);
   await successor.relinquish();
   const third = await bench.takeOver(3);

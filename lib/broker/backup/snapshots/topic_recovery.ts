@@ -196,7 +196,7 @@ export class TopicRecovery {
         const { directory } = locations[index];
         const image = await withUnservedLog(this.options, directory, async (log) => {
           // The undeleted topic gets a new ID, so the missing records could not be recovered from the WAL afterwards.
-          if (log.report.awaitsWal) {
+          if (log.awaitsWal) {
             const problem = `partition ${index} lacks records of a damaged write-ahead log`;
             throw new KafkaError(ErrorCode.CORRUPT_MESSAGE, `${problem}: ${repairAdvice(dataFolder)}`);
           }

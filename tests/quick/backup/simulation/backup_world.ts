@@ -28,8 +28,8 @@ import { createDefaultTopic } from "../../../../lib/broker/handlers/shared/topic
 import { backedUpOffsetsReader } from "../../../../lib/cluster/topics/backed_up_offsets.ts";
 import { FULL_SIZES } from "../../../../lib/config/memory_plan.ts";
 import { defaultLogConfig, type LogConfig } from "../../../../lib/storage/log/log_config.ts";
-import type { DamageOptions } from "../../../../lib/storage/log/log_damage.ts";
 import { PartitionLog } from "../../../../lib/storage/partition_log.ts";
+import type { DamageOptions } from "../../../../lib/storage/segment/log_damage.ts";
 import type { Disk } from "../../../../lib/volume/disk/disk.ts";
 import { appendRecords } from "../../../support/brokers/admin_broker.ts";
 import type { BrokerStorage } from "../../../support/brokers/broker_storage.ts";

@@ -387,8 +387,7 @@ for (const isOpen of [true, false]) {
       const lost = () => partition.damage.lost.map(({ firstOffset, endOffset }) => [firstOffset, endOffset]);
       assert.deepEqual(lost(), [[0, 1], [5, 6]]);
       const request = { offset: 0, maxBytes: 1 << 20, minOneBatch: true, limit: "highWatermark" } as const;
-      // The log that stayed open still has the intact batch in memory.
-      assert.equal((await (await logOf(broker, "t")).read(request)).kind, isOpen ? "batches" : "refused");
+      assert.equal((await (await logOf(broker, "t")).read(request)).kind, "refused");
 
       await (await logOf(broker, "t")).deleteRecords(1);
       assert.deepEqual(lost(), [[5, 6]]);

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
+import { logFileName } from "../../../../lib/partition_state.ts";
 import { batchOfBytes, failing, numbers, offsetsOf, produce, storageTest } from "../support.ts";
 
 const config = { segmentBytes: 1_000 };
@@ -143,7 +144,12 @@ storageTest("DeleteRecords on a deposed leader fails and changes nothing", async
   const successor = await bench.takeOver(2);
   assert.equal((await log.deleteRecords(1)).errorCode, ErrorCode.NOT_LEADER_OR_FOLLOWER);
   assert.equal(log.stalled?.kind, "superseded");
-  assert.deepEqual(bench.json("manifest.json"), { epoch: 2, highWatermark: 1, logStartOffset: 0 });
+  assert.deepEqual(bench.json("manifest.json"), {
+    epoch: 2,
+    highWatermark: 1,
+    logStartOffset: 0,
+    segments: [logFileName(1, 0), logFileName(2, 1)],
+  });
   await log.relinquish();
   await successor.relinquish();
 });

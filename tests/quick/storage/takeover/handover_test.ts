@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
-import { segmentStem } from "../../../../lib/partition_state.ts";
+import { logFileName, segmentStem } from "../../../../lib/partition_state.ts";
 import { defaultLogConfig } from "../../../../lib/storage/log/log_config.ts";
 import { PartitionLog } from "../../../../lib/storage/partition_log.ts";
 import type { Handover } from "../../../../lib/storage/takeover/found_log.ts";
@@ -115,7 +115,12 @@ storageTest("A relinquish accepts appends until it closes, and its side files co
   const relinquishing = log.relinquish();
   await produce(log, batchOf(1));
   await relinquishing;
-  assert.deepEqual(bench.json("manifest.json"), { epoch: 0, highWatermark: 6, logStartOffset: 0 });
+  assert.deepEqual(bench.json("manifest.json"), {
+    epoch: 0,
+    highWatermark: 6,
+    logStartOffset: 0,
+    segments: [logFileName(0, 0)],
+  });
   assert.equal(bench.json("producer-state.snapshot").offset, 6);
 });
 
@@ -123,7 +128,12 @@ storageTest("A takeover needs no side files of a handover, which 0.4.0 does not 
   await bench.kill(await checkpointed(bench));
   await (await bench.fence()).release();
   const second = await bench.takeOver(1, {}, { handover: { syncedOffset: 5 } });
-  assert.deepEqual(bench.json("manifest.json"), { epoch: 1, highWatermark: 5, logStartOffset: 0 });
+  assert.deepEqual(bench.json("manifest.json"), {
+    epoch: 1,
+    highWatermark: 5,
+    logStartOffset: 0,
+    segments: [logFileName(0, 0), logFileName(1, 5)],
+  });
   assert.equal(second.append(lastBatch(), 5000).kind, "duplicate");
   await second.relinquish();
   assert.equal(bench.json("producer-state.snapshot").offset, 5);

@@ -114,7 +114,7 @@ storageTest("Accepting the loss of the oldest segment keeps that segment if it h
   putBack();
   log.suspect(0);
   const never = () => Promise.reject(new Error("there is no backup"));
-  await log.heal({ acceptsLosses: true, backups: () => [], storedExtent: never, hasFreeSpace: never });
+  await log.heal({ givenUp: log.lostOffsets, backups: () => [], storedExtent: never, hasFreeSpace: never });
   await log.abandon();
   const next = await bench.takeOver(3);
   assert.deepEqual(await offsetsOf(next), numbers(0, 6));
@@ -150,7 +150,7 @@ storageTest(
     lose(bench, [4]);
     const log = await bench.takeOver(2, { retentionMs: 3_600_000 });
     bench.clock.nowMs = Date.now();
-    assert.equal((await log.enforceRetention()).logStartOffset, 2);
+    assert.equal((await log.enforceRetention()).logStartOffset, 4);
     bench.clock.nowMs += 7_200_000;
     assert.deepEqual([(await log.enforceRetention()).logStartOffset, log.lostOffsets], [6, []]);
     await log.relinquish();

@@ -144,7 +144,11 @@ storageTest(
     const log = await bench.takeOver(1);
     assert.deepEqual([log.logStartOffset, log.highWatermark, log.logEndOffset], [1500, 1500, 1500]);
     await log.tidy();
-    assert.deepEqual(bench.names().filter((entry) => entry.endsWith(".log")), [segmentName(1, 1500)]);
+    assert.deepEqual(bench.names().filter((entry) => entry.endsWith(".log")), [
+      segmentName(0, 0),
+      segmentName(0, 700),
+      segmentName(1, 1500),
+    ]);
     assert.equal((await produce(log, batchOf(1))).baseOffset, 1500);
     await bench.kill(log);
     const again = await bench.takeOver(2);
@@ -175,7 +179,13 @@ storageTest("Unknown keys of the manifest are preserved", async (bench) => {
   const log = await bench.takeOver(2);
   await produce(log, batchOf(1));
   await log.relinquish();
-  assert.deepEqual(bench.json("manifest.json"), { epoch: 2, highWatermark: 1, logStartOffset: 0, note: { a: [1] } });
+  assert.deepEqual(bench.json("manifest.json"), {
+    epoch: 2,
+    highWatermark: 1,
+    logStartOffset: 0,
+    segments: [segmentName(2, 0)],
+    note: { a: [1] },
+  });
 });
 
 storageTest("A log start past all records empties the log and reuses no offset", async (bench) => {

@@ -1,7 +1,7 @@
 /** What a log knows of its damage. `docs/internals/lost-records.md` says who finds each kind, and what ends it. */
 
 import { difference, type OffsetRange, union } from "../../base/offset_range.ts";
-import type { Segment } from "../segment/segment.ts";
+import type { Segment } from "./segment.ts";
 
 /** How a log is connected to the backups of its cluster. */
 export interface LogBackup {
