@@ -169,12 +169,14 @@ function isCheckpointRight(found: FoundLog, extent: Extent, leaderEpoch: number)
 
 /** @param stems the file names, without suffix, of the segments that stay in the log */
 function leftoversOf(
-  { segments, names, awaited }: FoundLog,
-  { deletedOffset, logStartOffset, lost }: Pick<TakeoverPlan, "deletedOffset" | "logStartOffset" | "lost">,
+  { segments, names, awaited, hasCrashed }: FoundLog,
+  { deletedOffset, logStartOffset, logEndOffset, lost }: Extent & Pick<TakeoverPlan, "lost">,
   stems: ReadonlySet<string>,
 ): Leftover[] {
   const live = new Map(segments.map((segment) => [basename(segment.logPath), segment]));
   const firstKept = segments.find(({ endOffset }) => endOffset > logStartOffset)?.baseOffset ?? logStartOffset;
+  const boundaries = [...segments.map(({ baseOffset }) => baseOffset), logEndOffset];
+  const deletedSegmentsEnd = boundaries.findLast((offset) => offset <= deletedOffset) ?? 0;
   const awaitedNames = awaited.map(awaitedWalName);
   return [...names].flatMap((name): Leftover | [] => {
     const file = parseSegmentFileName(name);
@@ -183,11 +185,13 @@ function leftoversOf(
       const endOffset = live.get(name)?.estimatedBytes ? live.get(name)!.endOffset : firstKept;
       const mayReturn = file.baseOffset < firstKept && deletedOffset < endOffset;
       if (stems.has(stemOfFile(name)) || mayReturn) return [];
-      return { name, kind: file.suffix === "log" && !live.has(name) ? "dead segment" : "other" };
+      // A crashed leader's last segment may only have looked empty, so a better copy may be in its place by now.
+      const isDead = !live.has(name) || (hasCrashed && file.baseOffset === logEndOffset);
+      return { name, kind: file.suffix === "log" && isDead ? "dead segment" : "other" };
     }
     if (parseWalPointer(name) !== null) return { name, kind: "WAL pointer" };
     const isNoLongerAwaited = parseAwaitedWal(name) !== null && !awaitedNames.includes(name);
-    const isDeleted = (parseLostSegment(name)?.baseOffset ?? Infinity) < deletedOffset;
+    const isDeleted = (parseLostSegment(name)?.baseOffset ?? Infinity) < deletedSegmentsEnd;
     const isSettled = (name === GIVEN_UP_NAME && lost.length === 0) || parseUnreadable(name) !== null;
     return isNoLongerAwaited || isDeleted || isSettled || isTemporaryName(name) ? { name, kind: "other" } : [];
   });

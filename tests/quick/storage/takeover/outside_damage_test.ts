@@ -57,7 +57,7 @@ storageTest(
   },
 );
 
-for (const [ending, endOffset] of [["a clean stop", 6], ["a crash", 5]] as const) {
+for (const [ending, endOffset] of [["a clean stop", 6], ["a crash", 5 + 2 ** 31]] as const) {
   storageTest(`The loss of all segments after ${ending} is reported`, async (bench) => {
     const log = await bench.takeOver(1);
     await produce(log, batchOf(5));

@@ -42,6 +42,10 @@ class Schedule {
   /** The operator's good copies of the files that the volume has harmed, and copies from earlier times. By name. */
   readonly #goodCopies = new Map<string, Uint8Array>();
   readonly #olderCopies = new Map<string, Uint8Array[]>();
+  /** The identity of the file that was harmed, or last put back, under each name. */
+  readonly #touched = new Map<string, string>();
+  /** The names of all .log files so far. */
+  readonly #everSeen = new Set<string>();
   /** The .log files that have ever been harmed, with the leader epoch at the first time. */
   readonly #harmedIn = new Map<string, number>();
   /** The leader epochs under which a log has served. The value says whether that log was then stopped cleanly. */
@@ -202,7 +206,10 @@ class Schedule {
     for (const name of random.pick([[log], [log], [random.pick(own)], own])) {
       const file = files.get(name)!;
       const bytes = file.bytes.slice();
-      if (!this.#goodCopies.has(name)) this.#goodCopies.set(name, bytes);
+      if (!this.#goodCopies.has(name)) {
+        this.#goodCopies.set(name, bytes);
+        this.#touched.set(name, file.identity);
+      }
       if (name === log) this.#noteHarm(log, way !== "remove");
       if (name === log && way === "remove") {
         this.#removed.push({ name, ids: files.idsIn(file), noticedFrom: epoch + 1 });
@@ -301,7 +308,13 @@ class Schedule {
       if (way === "older" && older === undefined) continue;
       trace.push(`    ${way} ${name}`);
       if (name.endsWith(".log")) this.#noteHarm(name, way !== "intact");
+      // The copy is outdated if kaas has rewritten the file.
+      const present = files.get(name)?.identity;
+      if (present !== undefined && present !== this.#touched.get(name) && name.endsWith(".log")) {
+        this.#isReversible = false;
+      }
       files.put(name, way === "intact" ? good : way === "older" ? random.pick(older!) : this.#flawed(good, way));
+      this.#touched.set(name, files.get(name)!.identity);
       // A copy from before a compaction may leave a transaction undecided for good.
       if (way === "older" && this.#isCompacted) this.#isReversible = false;
       if (way === "intact") this.#goodCopies.delete(name);
@@ -363,8 +376,6 @@ class Schedule {
     for (const { name } of this.world.files.logs()) this.#everSeen.add(name);
     this.#judgeTails();
   }
-
-  readonly #everSeen = new Set<string>();
 
   /** Whether a harmed file has the last records of a leader that did not stop cleanly, and no successor saw it whole. */
   #isTail(name: string): boolean {
