@@ -181,9 +181,8 @@ async function lostRecords(disk: Disk, folders: DataFolders): Promise<Damage[]> 
     for (const { path, giveUp } of await unreadableFiles(disk, folder)) {
       damages.push({
         files: [path],
-        effect: `${partition} cannot be opened while that file gives I/O errors. If they go on, repairing lets the ` +
-          "partition's broker rename the file. The partition then opens, and the file's records count as lost until " +
-          "you put a copy back or repair again.",
+        effect: `${partition} cannot be served while that file gives I/O errors. If they go on, repairing lets the ` +
+          "partition's broker rename the file. It then counts as missing until you put a copy back or repair again.",
         repair: giveUp,
       });
     }

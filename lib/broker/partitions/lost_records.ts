@@ -16,8 +16,8 @@ export async function recordedLosses(disk: ReadOnlyDisk, folder: string): Promis
 }
 
 /**
- * Returns the files whose I/O errors have made a takeover fail. `giveUp` durably asks the next takeover to set a file
- * aside, if that takeover cannot read the file either. @throws {DiskError}
+ * Returns the files whose I/O errors keep a leader from serving the partition. `giveUp` durably asks the leader to
+ * set a file aside, if the next attempt to read it fails too. @throws {DiskError}
  */
 export async function unreadableFiles(disk: Disk, folder: string) {
   const recorded = (await listIfExists(disk, folder)).flatMap(({ name }) => parseUnreadable(name) ?? []);

@@ -45,7 +45,7 @@ import { snapshotFile } from "../side_files/producer_snapshot.ts";
 import { checkpointFile, readCheckpoint, type RecoveryCheckpoint } from "../side_files/recovery_checkpoint.ts";
 import { readPartitionFolder } from "../takeover/partition_folder.ts";
 import { stopAwaitingSegment } from "../takeover/returned_records.ts";
-import { keepSegment } from "../takeover/set_aside.ts";
+import { keepSegment, noteUnreadable } from "../takeover/set_aside.ts";
 import { type BoundedSegment, boundedSegments, type LogImage } from "./log_image.ts";
 
 /** A log in a backup. Methods resolve to undefined for a lost object, and throw `StoreError` for other failures. */
@@ -125,6 +125,7 @@ export async function heal(parts: SegmentChangeParts, options: HealingOptions): 
   } catch (error) {
     damage.healingFailure = errorText(error, { forPeople: true });
     state.stallIfFenced(error);
+    if (isBadSector(error) && error.path.endsWith(".txnindex")) await noteUnreadable(state, error).catch(ignoreDiskError);
     throw error;
   } finally {
     await parts.exclusively(({ flush }) => parts.sync.checkpoint(flush))

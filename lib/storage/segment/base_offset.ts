@@ -5,7 +5,7 @@
  * Appends leave no gaps. Compaction does, but never in the last segment and never at the end of a segment.
  */
 import type { Int64 } from "../../base/int64.ts";
-import { baseOffset, lastOffsetDelta, readExactInt64 } from "../../protocol/records/batch.ts";
+import { baseOffset, lastOffsetDelta, readExactInt64, recordsCount } from "../../protocol/records/batch.ts";
 
 export interface NeighborOffsets {
   /** The offset after the previous batch, or the segment's base offset. */
@@ -46,8 +46,9 @@ export function verifiedBaseOffset(
   // Correct the offset only if it is one bit off. A larger difference may mean a misplaced batch, not a flipped bit.
   const expected = endOffset === Infinity ? previousEnd : endOffset - span;
   if (expected >= previousEnd && differInOneBit(readExactInt64(bytes, start), expected)) return expected;
-  // A batch past the end offset is harmless: the next segment hides it.
-  return isInOrder && stored >= endOffset ? stored : null;
+  // The next segment hides a batch past the end offset. A flipped bit must not move the last batch of a shortened file there.
+  if (!isInOrder || stored < endOffset || stored - endOffset >= 2 ** 31) return null;
+  return recordsCount(bytes, start) > 0 && differInOneBit(stored, previousEnd) ? null : stored;
 }
 
 function differInOneBit(a: Int64, b: Int64): boolean {

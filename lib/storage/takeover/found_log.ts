@@ -27,6 +27,7 @@ import type { StorageLogger } from "../log/log_state.ts";
 import type { StorageResources } from "../log/resources.ts";
 import { stubFile } from "../remote/stub.ts";
 import { AbortedTransactions } from "../segment/aborted_transactions.ts";
+import { isBadSector } from "../segment/record_check.ts";
 import { Segment } from "../segment/segment.ts";
 import { SegmentFile } from "../segment/segment_file.ts";
 import { type CleanerCheckpoint, readCleanerCheckpoint } from "../side_files/cleaner_checkpoint.ts";
@@ -278,8 +279,9 @@ function segmentOf(
   const mode = name.endOffset === null && files.expectsWrites ? "write" : "read";
   const segment = new Segment(fence.folder, name, extent, (path) => new SegmentFile(files, resources.handles, path, mode));
   const isCompacted = name.baseOffset < (cleaner?.cleanedUpTo ?? 0);
+  const [oldestListed = logName] = listed.keys();
   // Compaction has merged a segment that is not listed, so any file of that name is from before that pass.
-  const unlistedBytes = isCompacted && listed.size > 0 && checkpoint?.sealedSizes !== undefined ? 1 : 0;
+  const unlistedBytes = isCompacted && checkpoint?.sealedSizes !== undefined && logName > oldestListed ? 1 : 0;
   const abortedChecksum = abortedChecksumOf(segment, folder);
   segment.listed = { bytes: listed.get(logName) ?? unlistedBytes, abortedChecksum, isCompacted };
   if (name.isRemote) segment.stub = UNREAD_STUB;
@@ -311,8 +313,14 @@ const UNREAD_STUB = { url: "", modifiedMs: 0 };
 
 function sizeLoader(fence: Fence, segment: Segment, damage: LogDamage): () => Promise<void> {
   return async () => {
+    const { disk } = fence;
     const bytes = await segment.lend(() =>
-      currentSize(fence.disk, segment.logPath, segment.estimatedBytes || undefined)
+      currentSize(disk, segment.logPath, segment.estimatedBytes || undefined).catch(async (error) => {
+        if (!isBadSector(error)) throw error;
+        // A file that cannot be opened must not keep the healer, or retention, from the whole log.
+        damage.suspect(segment);
+        return (await disk.stat(segment.logPath)).size;
+      })
     );
     // The file may be missing because a newer leader has removed it. Throw FencedError then, rather than report damage.
     if (bytes === 0) await fence.check();

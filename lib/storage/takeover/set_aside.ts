@@ -57,8 +57,8 @@ export async function rewriteSegment(
 }
 
 /**
- * Handles a failed takeover. If a segment's file cannot be read, records that for `kaas repair`. If a person has given
- * that file up, sets it aside, so that the next takeover finds it missing. @throws {DiskError}
+ * Handles the failure of work that cannot go on without a segment's file. If the file cannot be read, records that for
+ * `kaas repair`. If a person has given the file up, sets it aside, so that the next attempt finds it missing. @throws {DiskError}
  */
 export async function noteUnreadable(leader: Leader, error: unknown): Promise<void> {
   if (!isBadSector(error) || !["open", "read", "read file", "size"].includes(error.operation)) return;

@@ -58,6 +58,7 @@ class Schedule {
   #isReversible = true;
   /** The files that the latest steps have touched. Faults that meet are more likely to find something. */
   #recent: string[] = [];
+  #hasCompacted = false;
   #lateWrites: (() => void)[] = [];
 
   constructor(private readonly random: SeededRandom, flaws: Flaws) {
@@ -158,6 +159,7 @@ class Schedule {
     const { world } = this;
     if (this.random.chance(0.3)) this.#copy();
     world.model.compacting();
+    this.#hasCompacted = true;
     this.#isReversible &&= this.#goodCopies.size === 0;
     // Markers go in the third pass at the earliest.
     for (let passes = this.random.between(1, 3); passes > 0 && world.broker !== null; passes--) {
@@ -226,11 +228,10 @@ class Schedule {
     const starts = intactBatches(bytes).map(({ position }) => position);
     const position = random.below(bytes.length);
     if (way === "shorten") return bytes.slice(0, random.chance(0.5) ? position : random.pick([0, ...starts]));
-    // No CRC covers a base offset. Next to a gap that compaction or a repair has left, its neighbors cannot tell either.
-    const mayHaveGaps = this.#isCompacted || this.world.model.givenUp.length > 0;
-    const isUndetectable = mayHaveGaps && starts.some((start) => start <= position && position < start + 8);
+    // No CRC covers a base offset. Next to a gap, the neighbors of a batch cannot tell a small error in it either.
+    const isUndetectable = starts.some((start) => start + 4 <= position && position < start + 8);
     const flipped = bytes.slice();
-    flipped[isUndetectable ? position + 21 : position] ^= 1 << random.below(8);
+    flipped[isUndetectable ? position - 4 : position] ^= 1 << random.below(8);
     this.world.trace.push(`    at byte ${position}`);
     return flipped;
   }
@@ -306,6 +307,8 @@ class Schedule {
       const older = this.#olderCopies.get(name);
       const way = isCareful ? "intact" : random.pick(["intact", "intact", "flip", "shorten", "older"] as const);
       if (way === "older" && older === undefined) continue;
+      const copy = way === "older" ? random.pick(older!) : good;
+      if (this.#hidesReplacedRecords(name, copy)) continue;
       trace.push(`    ${way} ${name}`);
       if (name.endsWith(".log")) this.#noteHarm(name, way !== "intact");
       // The copy is outdated if kaas has rewritten the file.
@@ -313,7 +316,7 @@ class Schedule {
       if (present !== undefined && present !== this.#touched.get(name) && name.endsWith(".log")) {
         this.#isReversible = false;
       }
-      files.put(name, way === "intact" ? good : way === "older" ? random.pick(older!) : this.#flawed(good, way));
+      files.put(name, way === "flip" || way === "shorten" ? this.#flawed(copy, way) : copy);
       this.#touched.set(name, files.get(name)!.identity);
       // A copy from before a compaction may leave a transaction undecided for good.
       if (way === "older" && this.#isCompacted) this.#isReversible = false;
@@ -322,6 +325,14 @@ class Schedule {
       this.#recent = [segmentFileName(stemOfFile(name), "log")];
     }
     this.#filesChanged();
+  }
+
+  /** Whether a copy has records that the next leader replaced, and compaction may have removed that leader's file name. */
+  #hidesReplacedRecords(name: string, copy: Uint8Array): boolean {
+    const { model, files } = this.world;
+    const ids = this.#hasCompacted && name.endsWith(".log") ? intactBatches(copy).flatMap(({ ids }) => ids) : [];
+    const mayBeReplaced = ids.some((id) => model.sent[id]?.offset === null || model.sent[id]?.isForgettable);
+    return mayBeReplaced && files.get(name)?.identity !== this.#touched.get(name);
   }
 
   /** Runs `kaas repair --yes`. */
@@ -351,6 +362,7 @@ class Schedule {
   }
 
   async #start(move?: { readonly handover: { readonly syncedOffset: number } | undefined }): Promise<void> {
+    this.#judgeTails();
     await this.world.start(move && { ...move, from: "another broker", vacancy: undefined });
     this.#noteEpochs();
   }
