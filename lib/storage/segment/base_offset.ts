@@ -29,7 +29,8 @@ export function verifiedBaseOffset(
   const stored = baseOffset(bytes, start);
   if (stored === previousEnd) return stored;
   const span = lastOffsetDelta(bytes, start) + 1;
-  const isInOrder = stored > previousEnd && Number.isSafeInteger(stored);
+  // No file spans more offsets than an index can hold.
+  const isInOrder = stored > previousEnd && Number.isSafeInteger(stored) && stored - endOffset < 2 ** 31;
   if (nextBase !== null) {
     if (nextBase === previousEnd + span) {
       // The neighbors leave exactly enough room for this batch at `previousEnd`, so `stored` is probably wrong. Keep
@@ -46,9 +47,9 @@ export function verifiedBaseOffset(
   // Correct the offset only if it is one bit off. A larger difference may mean a misplaced batch, not a flipped bit.
   const expected = endOffset === Infinity ? previousEnd : endOffset - span;
   if (expected >= previousEnd && differInOneBit(readExactInt64(bytes, start), expected)) return expected;
-  // The next segment hides a batch past the end offset. A flipped bit must not move the last batch of a shortened file there.
-  if (!isInOrder || stored < endOffset || stored - endOffset >= 2 ** 31) return null;
-  return recordsCount(bytes, start) > 0 && differInOneBit(stored, previousEnd) ? null : stored;
+  // The next segment hides a batch past the end offset, unless a flipped bit has moved a shortened file's last batch.
+  const isMoved = recordsCount(bytes, start) > 0 && differInOneBit(stored, previousEnd);
+  return isInOrder && stored >= endOffset && !isMoved ? stored : null;
 }
 
 function differInOneBit(a: Int64, b: Int64): boolean {

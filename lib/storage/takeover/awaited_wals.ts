@@ -29,18 +29,19 @@ export async function settleAwaitedWals(
   const { disk, folder } = fence;
   const stillAwaited: StillAwaited[] = [];
   for (const awaited of state.awaitedWals) {
+    const segment = state.live.find(({ baseOffset }) => baseOffset === awaited.baseOffset);
+    if (segment === undefined) continue;
     const { mended, loss } = await examineAwaited({ ...options, disk, folder }, state, awaited);
     const path = `${folder}/${awaitedWalName(awaited)}`;
     // The command of version 0.6.0 does not record which offsets it has shown.
     const shown = awaited.isGivenUp && loss ? (await givenUpFile(disk, path).read()).value?.offsets ?? loss.gaps : [];
     const givesUp = loss !== null && difference(loss.gaps, shown).length === 0;
     if (mended !== null || givesUp) {
-      const { baseOffset, endOffset } = state.live.find(({ baseOffset }) => baseOffset === awaited.baseOffset)!;
       await rewriteSegment({ fence, leaderEpoch }, awaited, async (file, temporary) => {
         const sourceBytes = mended?.sizeBytes ?? await file.size();
         const source = patchedSource(file, mended?.patches ?? [], sourceBytes);
         if (!givesUp) return await copyInto(disk, source, temporary, { end: sourceBytes });
-        const damaged = { segment: { baseOffset, endOffset: endOffset! }, source, sourceBytes, aborted: [] };
+        const damaged = { segment: { ...segment, endOffset: segment.endOffset! }, source, sourceBytes, aborted: [] };
         await salvage(damaged, await disk.open(temporary, "create"));
       });
     }

@@ -36,7 +36,7 @@ import { type ProducerSnapshot, readSnapshot } from "../side_files/producer_snap
 import { readCheckpoint, type RecoveryCheckpoint, type SegmentSizes } from "../side_files/recovery_checkpoint.ts";
 import type { StillAwaited } from "./awaited_wals.ts";
 import type { StepObserver } from "./handover_steps.ts";
-import { expectedSegments, hasCompleteLists, listedSizes, missingSegments } from "./listed_segments.ts";
+import { expectedSegments, hasCompleteLists, listedSizes, logNameOf, missingSegments } from "./listed_segments.ts";
 import { currentSize, listedPartitionFolder, type PartitionFolder } from "./partition_folder.ts";
 import type { LogEvent } from "./recovery.ts";
 import { scanLog, type ScanOutcome } from "./recovery_scan.ts";
@@ -76,6 +76,10 @@ interface FoundFolder extends PartitionFolder {
   readonly backedUp: OffsetRange | undefined;
   /** The .log files that should exist. Empty if an earlier version may have compacted the log since they were listed. */
   readonly listed: SegmentSizes;
+  /** Whether the checkpoint lists segments that have been lost or merged, or cannot be relied on for that. */
+  readonly isListOutdated: boolean;
+  /** The live segments, including those that have no file. */
+  readonly expected: readonly SegmentState[];
   /** Log messages about damaged side files, which were ignored. */
   readonly events: readonly LogEvent[];
 }
@@ -90,8 +94,6 @@ export interface FoundLog extends FoundFolder {
   readonly segments: readonly Segment[];
   /** Those of them that have no file. */
   readonly missing: ReadonlySet<Segment>;
-  /** Whether the checkpoint lists segments that have been lost or merged, or cannot be relied on for that. */
-  readonly isListOutdated: boolean;
   readonly files: FoundFiles;
   readonly scan: ScanOutcome;
   /** What earlier leaders have found and is still true, and what this takeover has found. */
@@ -148,17 +150,16 @@ class FoundFiles {
  */
 export async function readLog(takeover: Takeover, folder: FoundFolder, awaited: StillAwaited[]): Promise<FoundLog> {
   const { fence, clock, config: { indexIntervalBytes }, assignedMs, resources: { walReader } } = takeover;
-  const missingNames = missingSegments(folder, folder.listed);
-  const live = await expectedSegments(fence, folder, missingNames);
+  const { expected } = folder;
   const logged = await readWalReplay({ fence, clock, assignedMs, walReader, state: folder.state });
   // The patches are for the last file. If a later segment is missing, that file was synced.
-  const replay = live.at(-1)?.stem === folder.state.live.at(-1)?.stem ? logged : { ...logged, patches: [] };
+  const replay = expected.at(-1)?.stem === folder.state.live.at(-1)?.stem ? logged : { ...logged, patches: [] };
   const newlyAwaited = awaitedAfter(replay, folder);
   if (newlyAwaited !== null) awaited = [...awaited, newlyAwaited];
   const syncedOffset = Math.max(folder.syncedOffset, replay.syncedOffset);
   const files = new FoundFiles(fence, replay.patches);
   const damage = recordedDamage(takeover, folder, awaited);
-  const segments = live.map((name) => segmentOf(takeover, folder, name, { files, damage }));
+  const segments = expected.map((name) => segmentOf(takeover, folder, name, { files, damage }));
   const missing = new Set(segments.filter(({ isLoaded }) => isLoaded));
   try {
     const { disk, hasDeposed: hasCrashed } = fence;
@@ -169,8 +170,7 @@ export async function readLog(takeover: Takeover, folder: FoundFolder, awaited: 
     const log = { segments, missing, damage, syncedOffset };
     const scan = await scanLog({ ...folder, ...hints, ...log, disk, indexIntervalBytes, nowMs });
     await loadEmptyFront(disk, segments);
-    const isListOutdated = missingNames.length > 0 || isListUnreliable(folder);
-    return { ...folder, ...log, replay, awaited, newlyAwaited, isListOutdated, files, scan, hasCrashed, returned };
+    return { ...folder, ...log, replay, awaited, newlyAwaited, files, scan, hasCrashed, returned };
   } catch (error) {
     await Promise.all(segments.map((segment) => segment.close()));
     throw error;
@@ -201,14 +201,9 @@ function hintsAfter(returned: readonly OffsetRange[], hasTransactions: boolean, 
   return { checkpoint: null, snapshot: snapshot && { ...snapshot, offset: null, undecided } };
 }
 
-function isListUnreliable({ names, manifest }: Pick<FoundFolder, "names" | "manifest">): boolean {
-  return names.has(CLEANER_CHECKPOINT_NAME) && !hasCompleteLists(manifest);
-}
-
 /** Reads the side files. @throws {FencedError} if they have a higher epoch */
-export async function readFolder(
-  { fence: { disk, folder, entries }, leaderEpoch, handover, backup }: Takeover,
-): Promise<FoundFolder> {
+export async function readFolder({ fence, leaderEpoch, handover, backup }: Takeover): Promise<FoundFolder> {
+  const { disk, folder, entries } = fence;
   const events: LogEvent[] = [];
   const ifListed = <T>(name: string, read: (disk: ReadOnlyDisk, folder: string) => Promise<Content<T>>) =>
     entries.some((entry) => entry.name === name) ? read(disk, folder) : Promise.resolve({ kind: "missing" } as const);
@@ -226,8 +221,12 @@ export async function readFolder(
   const recorded = isOwn(checkpoint) ? [checkpoint!.highWatermark, manifest?.highWatermark ?? 0] : [];
   const backedUp = backup && await backup.offsets();
   const syncedOffset = Math.max(handover?.syncedOffset ?? 0, backedUp?.endOffset ?? 0, ...recorded);
-  const listed = isListUnreliable({ names, manifest }) ? new Map() : listedSizes(checkpoint, manifest);
-  return { state, names, listed, manifest, checkpoint, snapshot, cleaner, syncedOffset, backedUp, events };
+  const isListReliable = !names.has(CLEANER_CHECKPOINT_NAME) || hasCompleteLists(manifest);
+  const listed = isListReliable ? listedSizes(checkpoint, manifest) : new Map<string, number>();
+  const missingNames = missingSegments({ state, names }, listed);
+  const expected = await expectedSegments(fence, { state, names }, missingNames);
+  const segments = { state, names, listed, expected, isListOutdated: !isListReliable || missingNames.length > 0 };
+  return { ...segments, manifest, checkpoint, snapshot, cleaner, syncedOffset, backedUp, events };
 }
 
 /** Returns a side file's content, or null if it is missing or damaged. Damage is added to `events`. */
@@ -273,7 +272,7 @@ function segmentOf(
 ): Segment {
   const { fence, resources } = takeover;
   const { names, checkpoint, cleaner, listed, backedUp } = folder;
-  const logName = segmentFileName(name.stem, "log");
+  const logName = logNameOf(name);
   const isMissing = !name.isRemote && !names.has(logName);
   const extent = { endOffset: name.endOffset ?? Infinity, sizeBytes: isMissing ? 0 : listed.get(logName) ?? 0 };
   const mode = name.endOffset === null && files.expectsWrites ? "write" : "read";

@@ -18,6 +18,7 @@ import { baseOffset } from "../../protocol/records/batch.ts";
 import type { Fence } from "../../volume/fence.ts";
 import { stubPathOf } from "../remote/stub.ts";
 import { checkRecords, wholeSegment } from "../segment/record_check.ts";
+import { SKIPPED_OFFSETS } from "../segment/segment.ts";
 import { isWrittenBy } from "../segment/sync_evidence.ts";
 import type { Manifest } from "../side_files/manifest.ts";
 import type { RecoveryCheckpoint, SegmentSizes } from "../side_files/recovery_checkpoint.ts";
@@ -58,31 +59,31 @@ export function missingSegments({ state: { live, orphans }, names }: PartitionFo
 /** Returns the live segments, with the missing ones unless compaction has merged those. @throws {DiskError} */
 export async function expectedSegments(
   fence: Fence,
-  folder: PartitionFolder,
+  { state, names }: PartitionFolder,
   missingNames: readonly string[],
 ): Promise<readonly SegmentState[]> {
-  const { state, names } = folder;
   if (missingNames.length === 0) return state.live;
-  const liveWith = (more: readonly string[]) => partitionStateOf([...names, ...more].map((name) => ({ name, size: 0 }))).live;
-  const live = liveWith(missingNames);
-  if (!names.has(CLEANER_CHECKPOINT_NAME)) return live;
   const missing = new Set(missingNames);
-  const nameOf = ({ stem }: SegmentState) => segmentFileName(stem, "log");
-  const unmerged: string[] = [];
-  for (const [at, segment] of live.entries()) {
-    if (at > 0 && missing.has(nameOf(segment))) continue;
-    const end = live.findIndex((one, index) => index > at && !missing.has(nameOf(one)));
-    const following = live.slice(at + 1, end < 0 ? undefined : end);
-    const mayHaveMerged = following.length > 0 && names.has(nameOf(segment));
-    const mergedOffset = mayHaveMerged ? await lastMergedOffset(fence, segment, following) : -1;
-    unmerged.push(...[segment, ...following].filter((one) => one === segment || one.baseOffset > mergedOffset).map(nameOf));
+  const classify = () => partitionStateOf([...names, ...missing].map((name) => ({ name, size: 0 }))).live;
+  const live = classify();
+  for (const [at, segment] of names.has(CLEANER_CHECKPOINT_NAME) ? live.entries() : []) {
+    if (!names.has(logNameOf(segment)) || segment.endOffset! - segment.baseOffset >= SKIPPED_OFFSETS) continue;
+    let end = at + 1;
+    while (end < live.length && missing.has(logNameOf(live[end]))) end++;
+    const following = live.slice(at + 1, end);
+    const mergedOffset = following.length > 0 ? await lastMergedOffset(fence, segment, following) : -1;
+    for (const one of following) if (one.baseOffset <= mergedOffset) missing.delete(logNameOf(one));
   }
-  return liveWith(unmerged.filter((name) => missing.has(name)));
+  return classify();
+}
+
+export function logNameOf({ stem }: SegmentState): string {
+  return segmentFileName(stem, "log");
 }
 
 /** Returns the base offset of the last batch that compaction has moved from `following` into `segment`, or −1. */
 async function lastMergedOffset(fence: Fence, segment: SegmentState, following: readonly SegmentState[]) {
-  const file = await fence.openUnchecked(`${fence.folder}/${segmentFileName(segment.stem, "log")}`, "read");
+  const file = await fence.openUnchecked(`${fence.folder}/${logNameOf(segment)}`, "read");
   try {
     let mergedOffset = -1;
     const endOffset = following.at(-1)!.endOffset ?? Number.MAX_SAFE_INTEGER;

@@ -27,7 +27,7 @@ export async function completeLostSegments(leader: Leader, { state, names }: Par
       epoch >= lost.epoch && baseOffset >= lost.baseOffset && baseOffset < lost.baseOffset + SKIPPED_OFFSETS
     );
     const segment = candidates.findLast(({ epoch }) => epoch === candidates[0].epoch);
-    if (!segment?.endOffset || segment.isRemote) continue;
+    if (!segment?.endOffset) continue;
     const path = `${fence.folder}/${name}`;
     const piece = { segmentBase: lost.baseOffset, position: lost.position, batches: await fence.disk.readFile(path) };
     const { mended, gaps } = await examineSealed(fence, segment, {

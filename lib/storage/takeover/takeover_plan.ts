@@ -181,13 +181,13 @@ function leftoversOf(
   return [...names].flatMap((name): Leftover | [] => {
     const file = parseSegmentFileName(name);
     if (file !== null) {
-      // The files in front of the log may be put back at any time, unless their records are deleted.
-      const endOffset = live.get(name)?.estimatedBytes ? live.get(name)!.endOffset : firstKept;
-      const mayReturn = file.baseOffset < firstKept && deletedOffset < endOffset;
-      if (stems.has(stemOfFile(name)) || mayReturn) return [];
+      if (stems.has(stemOfFile(name))) return [];
       // A crashed leader's last segment may only have looked empty, so a better copy may be in its place by now.
       const isDead = !live.has(name) || (hasCrashed && file.baseOffset === logEndOffset);
-      return { name, kind: file.suffix === "log" && isDead ? "dead segment" : "other" };
+      if (file.suffix === "log" && isDead) return { name, kind: "dead segment" };
+      // The files in front of the log may be put back at any time, unless their records are deleted.
+      const endOffset = live.get(name)?.estimatedBytes ? live.get(name)!.endOffset : firstKept;
+      return file.baseOffset < firstKept && deletedOffset < endOffset ? [] : { name, kind: "other" };
     }
     if (parseWalPointer(name) !== null) return { name, kind: "WAL pointer" };
     const isNoLongerAwaited = parseAwaitedWal(name) !== null && !awaitedNames.includes(name);
