@@ -125,7 +125,9 @@ export async function heal(parts: SegmentChangeParts, options: HealingOptions): 
   } catch (error) {
     damage.healingFailure = errorText(error, { forPeople: true });
     state.stallIfFenced(error);
-    if (isBadSector(error) && error.path.endsWith(".txnindex")) await noteUnreadable(state, error).catch(ignoreDiskError);
+    if (isBadSector(error) && error.path.endsWith(".txnindex")) {
+      await noteUnreadable(state, error).catch(ignoreDiskError);
+    }
     throw error;
   } finally {
     await parts.exclusively(({ flush }) => parts.sync.checkpoint(flush))
@@ -201,7 +203,8 @@ class Healing {
     const { live } = (await readPartitionFolder(state.disk, state.folder)).state;
     // A file that has been put back is not given up.
     this.#haveFilesChanged = live.some(({ baseOffset, logBytes, isRemote }) =>
-      (logBytes > 0 || isRemote) && state.damage.next("lost", baseOffset) === baseOffset && state.segments.floor(baseOffset).baseOffset !== baseOffset &&
+      (logBytes > 0 || isRemote) && state.damage.next("lost", baseOffset) === baseOffset &&
+      state.segments.floor(baseOffset).baseOffset !== baseOffset &&
       baseOffset >= state.manifest.logStartOffset
     );
     if (this.#haveFilesChanged) return this;
@@ -214,7 +217,9 @@ class Healing {
         await this.options.storedExtent(stub!.url, extent) ?? new Uint8Array(extent.length);
       const source = stub ? concatenated(stub.extents, load) : region.file;
       const sourceBytes = stub ? lengthOf(stub.extents) : region.fileBytes;
-      const { gaps } = stub ? await checkRecords(source, { ...wholeSegment(segment, sourceBytes), onCorrected() {} }) : region;
+      const { gaps } = stub
+        ? await checkRecords(source, { ...wholeSegment(segment, sourceBytes), onCorrected() {} })
+        : region;
       this.#noteGaps(region, gaps);
       const served = rangesFrom(gaps, state.logStartOffset);
       if (served.length === 0 || this.#haveFilesChanged) continue;
@@ -262,7 +267,9 @@ class Healing {
         temporaries.set(healed, temporary);
         await healed.write(temporary, (gap) => {
           // A read has failed that succeeded when the plan was made.
-          if (difference([gap], healed.gaps).length > 0) throw new DiskError("io", "read", segmentFileName(healed.stemPath, "log"));
+          if (difference([gap], healed.gaps).length > 0) {
+            throw new DiskError("io", "read", segmentFileName(healed.stemPath, "log"));
+          }
         });
       }
       await this.parts.exclusively(({ flush }) => this.#install(temporaries, flush));
@@ -304,10 +311,14 @@ class Healing {
     const file = pastBadSectors({ read }, (error) => readError = error);
     const backupEnd = this.backup?.image.logEndOffset ?? 0;
     let youngerPosition = 0;
-    const { gaps } = await checkRecords(file, { ...wholeSegment(segment, fileBytes), onCorrected() {} }, (bytes, start, at) => {
-      if (nextOffset(bytes, start) <= backupEnd) youngerPosition = at + sizeInBytes(bytes, start);
-      else if (baseOffset(bytes, start) === backupEnd) youngerPosition = at;
-    });
+    const { gaps } = await checkRecords(
+      file,
+      { ...wholeSegment(segment, fileBytes), onCorrected() {} },
+      (bytes, start, at) => {
+        if (nextOffset(bytes, start) <= backupEnd) youngerPosition = at + sizeInBytes(bytes, start);
+        else if (baseOffset(bytes, start) === backupEnd) youngerPosition = at;
+      },
+    );
     return { ...offsets, segment, gaps, file, fileBytes, youngerPosition, readError };
   }
 
@@ -467,7 +478,10 @@ class Healing {
     const { value: former } = await readCheckpoint(disk, folder);
     if (former === undefined) throw new DiskError("io", "write the checkpoint of", folder);
     const newFiles = this.#healed.map(({ stemPath }) => [basename(segmentFileName(stemPath, "log")), 0] as const);
-    const checkpoint: RecoveryCheckpoint = { ...former, sealedSizes: new Map([...former.sealedSizes ?? [], ...newFiles]) };
+    const checkpoint: RecoveryCheckpoint = {
+      ...former,
+      sealedSizes: new Map([...former.sealedSizes ?? [], ...newFiles]),
+    };
     await fence.replace([checkpointFile(folder, checkpoint)]);
     const hasProducerState = await this.#setSideFilesBack();
     const names = (await disk.list(folder)).map(({ name }) => name);
@@ -496,7 +510,10 @@ class Healing {
     }
     // The current producer state may be wrong, if it was rebuilt from the damaged log. Go back to the backup's producer
     // state, provided that all batches since the backup still exist and can be replayed.
-    const lacked = [...difference(this.#state.damage.unavailable, this.#resolved), ...this.#state.damage.offsets("given-up")];
+    const lacked = [
+      ...difference(this.#state.damage.unavailable, this.#resolved),
+      ...this.#state.damage.offsets("given-up"),
+    ];
     const isReplayable = Math.max(logStartOffset, this.cleaner?.cleanedUpTo ?? 0) <= offset &&
       lacked.every(({ endOffset }) => endOffset <= offset) && beyondRepair.length === 0;
     if (!isReplayable) return false;

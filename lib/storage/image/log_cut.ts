@@ -71,7 +71,10 @@ export class LogCut implements Disposable {
     // A missing segment becomes a gap at the end of the segment before it. The copy lacks its aborted transactions.
     const missing = all.filter((one) => one.sizeBytes === 0 && one.aborted !== null && damage.has("lost", one));
     const unlisted = missing.flatMap(({ aborted, baseOffset, endOffset }) =>
-      aborted!.entries().filter((one) => one.firstOffset < baseOffset).map(({ firstOffset }) => ({ firstOffset, endOffset }))
+      aborted!.entries().filter((one) => one.firstOffset < baseOffset).map(({ firstOffset }) => ({
+        firstOffset,
+        endOffset,
+      }))
     );
     const live = all.filter((one) => !missing.includes(one));
     await sync.exclusively(async () => {

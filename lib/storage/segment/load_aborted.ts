@@ -41,7 +41,11 @@ export async function loadAborted(source: AbortedSource, segment: Segment): Prom
   });
   // A missing file is damage, unless the segment has had no abort, or is being removed.
   const isEmpty = read === null && (listed.abortedChecksum === 0 || segment.isEnding);
-  const saved = isEmpty ? new AbortedTransactions() : read instanceof Uint8Array ? AbortedTransactions.decode(read) : null;
+  const saved = isEmpty
+    ? new AbortedTransactions()
+    : read instanceof Uint8Array
+    ? AbortedTransactions.decode(read)
+    : null;
   saved?.truncate(segment.endOffset); // an interrupted swap leaves entries of later segments
   const checksum = saved?.checksum(replayedFrom);
   const isListed = saved !== null && checksum === (listed.abortedChecksum ?? checksum);
@@ -93,7 +97,9 @@ async function findAborted(source: AbortedSource, last: Segment) {
       if (segment !== last || !isAbort(bytes, start)) return;
       if (beforeGap !== undefined) undecided.push(beforeGap);
       const stable = open.values().reduce((min, one) => Math.min(min, one.firstOffset ?? min), offset + 1);
-      if (firstOffset !== undefined) aborted.add({ producerId: id, firstOffset, lastOffset: offset, lastStableOffset: stable });
+      if (firstOffset !== undefined) {
+        aborted.add({ producerId: id, firstOffset, lastOffset: offset, lastStableOffset: stable });
+      }
     });
   }
   return { aborted, undecided, endsWithBatch };

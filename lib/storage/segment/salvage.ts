@@ -1,7 +1,15 @@
 /** Rewrites a segment without its unreadable records. Consumers then skip those offsets, as after compaction. */
 
 import { contains, type OffsetRange } from "../../base/offset_range.ts";
-import { baseOffset, isControl, nextOffset, recordsCount, roundedMaxTimestamp, setBaseOffset, sizeInBytes } from "../../protocol/records/batch.ts";
+import {
+  baseOffset,
+  isControl,
+  nextOffset,
+  recordsCount,
+  roundedMaxTimestamp,
+  setBaseOffset,
+  sizeInBytes,
+} from "../../protocol/records/batch.ts";
 import { buildEndTransactionMarker } from "../../protocol/records/control.ts";
 import type { FileHandle } from "../../volume/disk/disk.ts";
 import type { AbortedTransaction } from "./aborted_transactions.ts";
@@ -51,10 +59,14 @@ export async function salvage(
     }
   };
   try {
-    await checkRecords(source, { ...wholeSegment(segment, sourceBytes), onGap, onCorrected() {} }, async (bytes, start) => {
-      if (baseOffset(bytes, start) > offset) await skipTo(baseOffset(bytes, start));
-      await append(bytes.subarray(start, start + sizeInBytes(bytes, start)));
-    });
+    await checkRecords(
+      source,
+      { ...wholeSegment(segment, sourceBytes), onGap, onCorrected() {} },
+      async (bytes, start) => {
+        if (baseOffset(bytes, start) > offset) await skipTo(baseOffset(bytes, start));
+        await append(bytes.subarray(start, start + sizeInBytes(bytes, start)));
+      },
+    );
     await skipTo(segment.endOffset);
     if (offset < segment.endOffset) await append(closingBatch(segment.baseOffset, segment.endOffset));
     await file.sync();

@@ -9,7 +9,7 @@ import { type AwaitedWal, awaitedWalName } from "../../partition_state.ts";
 import { copyInto } from "../../volume/disk/copy_file.ts";
 import { salvage } from "../segment/salvage.ts";
 import { givenUpFile } from "../side_files/given_up.ts";
-import { rewriteSegment } from "./set_aside.ts";
+import { type Leader, rewriteSegment } from "./set_aside.ts";
 import { examineAwaited, patchedSource } from "./wal_examination.ts";
 import type { WalReplayOptions } from "./wal_replay.ts";
 
@@ -24,9 +24,9 @@ export interface StillAwaited extends AwaitedWal {
  * @throws {DiskError}
  */
 export async function settleAwaitedWals(
-  { fence, state, leaderEpoch, ...options }: WalReplayOptions & { readonly leaderEpoch: number },
+  options: WalReplayOptions & Leader,
 ): Promise<StillAwaited[]> {
-  const { disk, folder } = fence;
+  const { state, fence, fence: { disk, folder } } = options;
   const stillAwaited: StillAwaited[] = [];
   for (const awaited of state.awaitedWals) {
     const segment = state.live.find(({ baseOffset }) => baseOffset === awaited.baseOffset);
@@ -37,7 +37,7 @@ export async function settleAwaitedWals(
     const shown = awaited.isGivenUp && loss ? (await givenUpFile(disk, path).read()).value?.offsets ?? loss.gaps : [];
     const givesUp = loss !== null && difference(loss.gaps, shown).length === 0;
     if (mended !== null || givesUp) {
-      await rewriteSegment({ fence, leaderEpoch }, awaited, async (file, temporary) => {
+      await rewriteSegment(options, awaited, async (file, temporary) => {
         const sourceBytes = mended?.sizeBytes ?? await file.size();
         const source = patchedSource(file, mended?.patches ?? [], sourceBytes);
         if (!givesUp) return await copyInto(disk, source, temporary, { end: sourceBytes });

@@ -187,7 +187,9 @@ function recordedDamage(takeover: Takeover, { checkpoint, state }: FoundFolder, 
     if (endOffset === null) continue;
     const range = rangeOf({ baseOffset, endOffset });
     // Up to version 0.5.0, the checkpoint has no lost offsets.
-    if (checkpoint?.lost === undefined && !damage.has("given-up", { baseOffset, endOffset })) damage.add("lost", [range]);
+    if (checkpoint?.lost === undefined && !damage.has("given-up", { baseOffset, endOffset })) {
+      damage.add("lost", [range]);
+    }
     const isSettled = !awaited.some((one) => one.baseOffset === baseOffset);
     if (isGivenUp && isSettled) damage.add("given-up", intersection(damage.offsets("lost"), range));
   }
@@ -276,7 +278,12 @@ function segmentOf(
   const isMissing = !name.isRemote && !names.has(logName);
   const extent = { endOffset: name.endOffset ?? Infinity, sizeBytes: isMissing ? 0 : listed.get(logName) ?? 0 };
   const mode = name.endOffset === null && files.expectsWrites ? "write" : "read";
-  const segment = new Segment(fence.folder, name, extent, (path) => new SegmentFile(files, resources.handles, path, mode));
+  const segment = new Segment(
+    fence.folder,
+    name,
+    extent,
+    (path) => new SegmentFile(files, resources.handles, path, mode),
+  );
   const isCompacted = name.baseOffset < (cleaner?.cleanedUpTo ?? 0);
   const [oldestListed = logName] = listed.keys();
   // Compaction has merged a segment that is not listed, so any file of that name is from before that pass.
@@ -284,7 +291,11 @@ function segmentOf(
   const abortedChecksum = abortedChecksumOf(segment, folder);
   segment.listed = { bytes: listed.get(logName) ?? unlistedBytes, abortedChecksum, isCompacted };
   if (name.isRemote) segment.stub = UNREAD_STUB;
-  if (!isMissing) segment.loadLater(name.isRemote ? stubLoader(takeover, segment, damage, backedUp) : sizeLoader(fence, segment, damage));
+  if (!isMissing) {
+    segment.loadLater(
+      name.isRemote ? stubLoader(takeover, segment, damage, backedUp) : sizeLoader(fence, segment, damage),
+    );
+  }
   segment.hasStub = names.has(segmentFileName(name.stem, "remote"));
   if (checkpoint?.damaged?.includes(logName)) damage.suspect(segment);
   if (name.abortedIndexBytes === null && abortedChecksum === 0) segment.aborted = new AbortedTransactions();
@@ -343,7 +354,8 @@ function stubLoader(
     if (value === undefined) logger.error("synced records are damaged", { file: segment.stubPath });
     const stub = value ?? { url: "", extents: [], modifiedMs: clock.wallMs() };
     await segment.switchTo(stub, fence, resources);
-    const isShort = segment.sizeBytes < segment.listed.bytes || (value?.records?.endOffset ?? Infinity) < segment.endOffset;
+    const isShort = segment.sizeBytes < segment.listed.bytes ||
+      (value?.records?.endOffset ?? Infinity) < segment.endOffset;
     if (value === undefined || isShort) damage.suspect(segment);
     if (value !== undefined || segment.isEnding || segment.baseOffset >= (backedUp?.endOffset ?? 0)) return;
     // A damaged `.remote` file can be healed only once the log is open. Read the segment as empty, so opening succeeds.

@@ -89,7 +89,8 @@ async function lastMergedOffset(fence: Fence, segment: SegmentState, following: 
     const endOffset = following.at(-1)!.endOffset ?? Number.MAX_SAFE_INTEGER;
     await checkRecords(file, wholeSegment({ ...segment, endOffset }, await file.size()), (bytes, start) => {
       const origin = following.findLast((one) => one.baseOffset <= baseOffset(bytes, start));
-      const isLateWrite = origin !== undefined && origin.epoch > segment.epoch && isWrittenBy(bytes, start, segment.epoch);
+      const isLateWrite = origin !== undefined && origin.epoch > segment.epoch &&
+        isWrittenBy(bytes, start, segment.epoch);
       if (origin !== undefined && !isLateWrite) mergedOffset = baseOffset(bytes, start);
     });
     return mergedOffset;

@@ -13,11 +13,13 @@ import {
 import type { FileHandle } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";
 import type { Fence, TemporaryPath } from "../../volume/fence.ts";
+import type { StorageLogger } from "../log/log_state.ts";
 import { isBadSector } from "../segment/record_check.ts";
 
 export interface Leader {
   readonly fence: Fence;
   readonly leaderEpoch: number;
+  readonly logger: StorageLogger;
 }
 
 /** Returns a path that no file has yet, for what is taken out of the file at `path`. @throws {DiskError} */
@@ -29,9 +31,12 @@ export async function asidePath({ fence, leaderEpoch }: Leader, path: string): P
 
 /** Prepares a segment for a new file: keeps its records under other names, and removes its indexes. Durable. */
 export async function keepSegment(leader: Leader, stemPath: string): Promise<void> {
-  const { fence } = leader;
+  const { fence, logger } = leader;
   for (const path of [segmentFileName(stemPath, "log"), segmentFileName(stemPath, "remote")]) {
-    if (await exists(fence.disk, path)) await fence.link(path, await asidePath(leader, path));
+    if (!await exists(fence.disk, path)) continue;
+    const keptPath = await asidePath(leader, path);
+    await fence.link(path, keptPath);
+    logger.info("kept the former file of a segment", { path: keptPath });
   }
   await fence.remove([segmentFileName(stemPath, "index"), segmentFileName(stemPath, "timeindex")]);
   await fence.sync();
