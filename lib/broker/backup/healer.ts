@@ -76,14 +76,14 @@ export class Healer {
    * Resolves when the attempt has ended, or the partition is hung. A failure is logged, and tried again.
    * @param givenUp the offsets that a person has decided to do without
    */
-  async heal(partition: Partition, givenUp: readonly OffsetRange[] = []): Promise<void> {
+  async heal(partition: Partition, givenUp?: readonly OffsetRange[]): Promise<void> {
     await partition.unlessHung(this.#healing.run(partition.folder, () => this.#attempt(partition, givenUp)));
   }
 
   /** Gives up all that a partition lacks, and the files that keep it from opening, for `backup run --accept-data-loss`. */
   async acceptLosses(partition: Partition): Promise<void> {
     const { disk, clock, partitions } = this.options;
-    await this.heal(partition);
+    await this.heal(partition, []);
     if (partition.openLog !== null) return await this.#giveUp(partition, partition.damage.lost);
     const unreadable = await partition.located().then((folder) => unreadableFiles(disk, folder)).catch(ignoreDiskError);
     if (!unreadable?.length) return;
@@ -95,7 +95,7 @@ export class Healer {
     }, REOPENING);
   }
 
-  async #attempt(partition: Partition, givenUp: readonly OffsetRange[]): Promise<void> {
+  async #attempt(partition: Partition, givenUp: readonly OffsetRange[] | undefined): Promise<void> {
     const { disk, clock, config, logger, stores, suspects } = this.options;
     const named = { topic: partition.topic, partition: partition.index };
     if (partition.openLog === null) await partition.opened();

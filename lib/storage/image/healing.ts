@@ -60,8 +60,11 @@ export interface BackedUpLog {
 export interface HealingOptions {
   /** Yields the log in the latest backup, and then in earlier backups as long as objects turn out to be lost. */
   backups(): AsyncIterable<BackedUpLog> | Iterable<BackedUpLog>;
-  /** The offsets that a person has decided to do without, unless a backup has them; see `segment/salvage.ts`. */
-  readonly givenUp?: readonly OffsetRange[];
+  /**
+   * The offsets that a person has decided to do without, unless a backup has them; see `segment/salvage.ts`. If this is
+   * set, even to none, remote segments are examined in the object store too.
+   */
+  readonly givenUp?: readonly OffsetRange[] | undefined;
   /** Reads from the repository at `url`. Resolves to undefined if the object is lost. */
   storedExtent(url: string, extent: Extent): Promise<Uint8Array | undefined>;
   hasFreeSpace(bytes: number): Promise<boolean>;
@@ -150,7 +153,7 @@ async function planHealing(
     if (healing.helps) return healing;
   }
   const withoutBackup = new Healing(parts, undefined, cleaner, options);
-  return options.givenUp?.length ? await withoutBackup.planSalvage(suspects) : healing ?? withoutBackup.plan(suspects);
+  return options.givenUp ? await withoutBackup.planSalvage(suspects) : healing ?? withoutBackup.plan(suspects);
 }
 
 class Healing {
@@ -290,7 +293,7 @@ class Healing {
   }
 
   async #examine(segment: Segment): Promise<Region> {
-    const { disk } = this.#state;
+    const { disk, segments } = this.#state;
     const offsets = rangeOf(segment);
     if (segment.isRemote) {
       const { value: stub } = await stubFile(disk, segment.stubPath).read();
@@ -305,7 +308,8 @@ class Healing {
       readError = error;
       return 0;
     });
-    this.#haveFilesChanged ||= fileBytes === undefined && segment.sizeBytes > 0;
+    // An empty segment already stands for a missing file, except that the log should start after a missing first file.
+    this.#haveFilesChanged ||= fileBytes === undefined && (segment.sizeBytes > 0 || segment === segments.first);
     if (!fileBytes) return { ...offsets, ...NO_FILE, segment, gaps: [offsets], readError };
     const read: ScanSource["read"] = (at, into) => segment.lend(() => readAt(disk, segment.logPath, at, into));
     const file = pastBadSectors({ read }, (error) => readError = error);

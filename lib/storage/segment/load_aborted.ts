@@ -10,7 +10,7 @@ import { readIfExists } from "../../volume/disk/atomic_replace.ts";
 import { DiskError, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import type { LogDamage } from "./log_damage.ts";
 import { AbortedTransactions } from "./aborted_transactions.ts";
-import { checkRecords, isBadSector, pastBadSectors } from "./record_check.ts";
+import { checkRecords, pastBadSectors } from "./record_check.ts";
 import type { Segment } from "./segment.ts";
 
 /** The log that a segment is part of. */
@@ -35,29 +35,22 @@ export async function loadAborted(source: AbortedSource, segment: Segment): Prom
   const { disk, producers, replayedFrom = Infinity } = source;
   const { listed } = segment;
   await segment.load();
-  const read = await readIfExists(disk, segment.abortedPath).catch((error) => {
-    if (!isBadSector(error)) throw error;
-    return error;
-  });
+  const bytes = await readIfExists(disk, segment.abortedPath);
   // A missing file is damage, unless the segment has had no abort, or is being removed.
-  const isEmpty = read === null && (listed.abortedChecksum === 0 || segment.isEnding);
-  const saved = isEmpty
-    ? new AbortedTransactions()
-    : read instanceof Uint8Array
-    ? AbortedTransactions.decode(read)
-    : null;
+  const isEmpty = bytes === null && (listed.abortedChecksum === 0 || segment.isEnding);
+  const saved = isEmpty ? new AbortedTransactions() : bytes && AbortedTransactions.decode(bytes);
   saved?.truncate(segment.endOffset); // an interrupted swap leaves entries of later segments
   const checksum = saved?.checksum(replayedFrom);
   const isListed = saved !== null && checksum === (listed.abortedChecksum ?? checksum);
   const found = isListed && !segment.mayBeOtherVersion ? null : await findAborted(source, segment);
   // A file that ends inside a batch has only been shortened, and its index knows more than its remains.
-  if (found === null || (isListed && !found.endsWithBatch)) return (segment.aborted = saved) === null;
+  if (found === null || (isListed && !found.endsWithBatch)) {
+    segment.aborted = saved;
+    return false;
+  }
 
   const isComplete = found.aborted.checksum() === listed.abortedChecksum && !segment.mayBeOtherVersion;
-  const undecided = isComplete ? [] : found.undecided;
-  // The error may pass, so do not replace the file by one that knows less.
-  if (read instanceof DiskError && undecided.length > 0) throw read;
-  producers.addUndecided(undecided);
+  if (!isComplete) producers.addUndecided(found.undecided);
   segment.aborted = found.aborted;
   segment.abortedChanged = found.aborted.checksum() !== checksum;
   if (!source.damage.isDamaged(segment)) listed.bytes = 0;

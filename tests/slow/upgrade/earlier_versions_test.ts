@@ -14,7 +14,7 @@ const COMMITS = { "0.1.0": "cb908dcd", "0.2.0": "7fda2066" };
 const PARTITIONS = 8;
 
 /** The versions that can be upgraded one broker at a time. */
-const ROLLING_COMMITS = { "0.3.0": "387aa5e5", "0.4.0": "98166ea5", "0.5.0": "bb56872a" };
+const ROLLING_COMMITS = { "0.3.0": "387aa5e5", "0.4.0": "98166ea5", "0.5.0": "bb56872a", "0.6.0": "18c74683" };
 /** Enough partitions for each of three brokers to use its WAL. */
 const ROLLING_PARTITIONS = 60;
 

@@ -4,6 +4,8 @@ import { parseSegmentFileName, type SegmentName } from "../../../../../lib/parti
 import { checkBatch, HEADER_BYTES, isControl, sizeInBytes } from "../../../../../lib/protocol/records/batch.ts";
 import { readEndTransactionMarker } from "../../../../../lib/protocol/records/control.ts";
 import { type BatchRecord, recordsOf } from "../../../../../lib/protocol/records/record.ts";
+import { WAL_FOLDER } from "../../../../../lib/volume/layout.ts";
+import type { SeededRandom } from "../../../../support/simulation/seeded_random.ts";
 import type { SimulatedDisk } from "../../../../support/simulation/simulated_disk.ts";
 import { FileNode, type FolderNode } from "../../../../support/simulation/simulated_volume.ts";
 
@@ -80,17 +82,29 @@ export class PartitionFiles {
     return into;
   }
 
-  remove(name: string): void {
-    this.disk().volume.unlink({ folder: this.#folder, name });
-    this.disk().volume.settle(this.#folder);
+  remove(name: string, folder = this.#folder): void {
+    this.disk().volume.unlink({ folder, name });
+    this.disk().volume.settle(folder);
+  }
+
+  /** Removes a file of a write-ahead log. Returns a function that puts it back; null if there is no such file. */
+  removeWalFile(random: SeededRandom): (() => void) | null {
+    const folderAt = (path: string) => this.disk().volume.find(path) as FolderNode | null;
+    const path = `data/${WAL_FOLDER}/${random.below(2)}`;
+    const folder = folderAt(path);
+    const name = random.pick([...folder?.current.keys() ?? []].filter((name) => name.endsWith(".wal")));
+    if (name === undefined) return null;
+    const bytes = (folder!.current.get(name) as FileNode).bytes.slice();
+    this.remove(name, folder!);
+    return () => this.put(name, bytes, folderAt(path)!);
   }
 
   /** Renames a new file into place. */
-  put(name: string, bytes: Uint8Array): void {
+  put(name: string, bytes: Uint8Array, folder = this.#folder): void {
     const file = new FileNode();
     this.overwrite(file, bytes);
-    this.disk().volume.link({ folder: this.#folder, name }, file);
-    this.disk().volume.settle(this.#folder);
+    this.disk().volume.link({ folder, name }, file);
+    this.disk().volume.settle(folder);
   }
 
   /** Changes a file in place, so that open handles and hard links see the change. */

@@ -39,6 +39,7 @@ class Schedule {
   readonly #producers: Producers;
   readonly #isCompacted: boolean;
   readonly #hasBackup: boolean;
+  readonly #usesWal: boolean;
   /** The operator's good copies of the files that the volume has harmed, and copies from earlier times. By name. */
   readonly #goodCopies = new Map<string, Uint8Array>();
   readonly #olderCopies = new Map<string, Uint8Array[]>();
@@ -59,6 +60,8 @@ class Schedule {
   /** The files that the latest steps have touched. Faults that meet are more likely to find something. */
   #recent: string[] = [];
   #hasCompacted = false;
+  /** Each puts a file of a write-ahead log back. */
+  readonly #walCopies: (() => void)[] = [];
   #lateWrites: (() => void)[] = [];
 
   constructor(private readonly random: SeededRandom, flaws: Flaws) {
@@ -76,6 +79,7 @@ class Schedule {
     };
     this.world = new World(random, settings, flaws);
     const load = { transactional: random.pick([0, 0.5, 0.9]), keys: random.pick([4, 30]), usesWal: random.chance(0.3) };
+    this.#usesWal = load.usesWal;
     this.#producers = new Producers(this.world, load);
     this.world.trace.push(JSON.stringify({ ...settings, ...load }));
   }
@@ -113,6 +117,7 @@ class Schedule {
       ["verify", 1, withBroker(() => this.#verify())],
       ["wait", 3, () => world.pass(random.pick([500, 6000, 6000, 20_000]))],
       ["harm", 5, () => this.#harm()],
+      ["lose a file of the write-ahead log", this.#usesWal ? 3 : 0, withBroker(() => this.#loseWalFile())],
       ["fail reads", 3, () => this.#failReads()],
       ["write late", 1, withBroker(() => this.#writeLate())],
       ["copy", 1, () => this.#copy()],
@@ -223,6 +228,16 @@ class Schedule {
     this.#filesChanged();
   }
 
+  async #loseWalFile(): Promise<void> {
+    const { world } = this;
+    await this.#produce(3);
+    world.kill();
+    const putBack = world.files.removeWalFile(this.random);
+    if (putBack !== null) this.#walCopies.push(putBack);
+    // The records return only as long as nothing else happens to their segment.
+    if (this.#goodCopies.size > 0) this.#isReversible = false;
+  }
+
   #flawed(bytes: Uint8Array, way: "shorten" | "flip"): Uint8Array {
     const { random } = this;
     const starts = intactBatches(bytes).map(({ position }) => position);
@@ -302,6 +317,7 @@ class Schedule {
   #putBack({ isCareful = false } = {}): void {
     const { world: { files, trace }, random } = this;
     const share = isCareful ? 1 : random.pick([1, 1, 0.5]);
+    if (random.chance(share)) { for (const putBack of this.#walCopies.splice(0)) putBack(); }
     for (const [name, good] of this.#goodCopies) {
       if (!random.chance(share)) continue;
       const older = this.#olderCopies.get(name);
@@ -374,6 +390,8 @@ class Schedule {
     if (!this.#harmedIn.has(name)) this.#harmedIn.set(name, Math.max(...this.#epochs.keys()));
     const isWritten = epoch === this.world.epoch && this.world.broker !== null;
     if (this.#isTail(name) && (changesContent || isWritten)) this.#isReversible = false;
+    // An interrupted takeover has not recorded its segment, so kaas cannot know that file for the crashed leader's last.
+    if (!this.#epochs.has(epoch)) this.#isReversible = false;
     if (isWritten && this.world.files.logs().every((log) => log.name <= name)) this.#isReversible = false;
   }
 
@@ -465,7 +483,8 @@ class Schedule {
       file !== null && kind === "io" && probability === 1 && victims.length === 2 && untilMs === Infinity
     );
     if (random.chance(0.6)) await this.#step("put all files back", () => this.#putBack({ isCareful: true }));
-    const mayGiveUp = !this.#isReversible || this.#goodCopies.size > 0 || world.faults.length > 0;
+    const mayGiveUp = !this.#isReversible || this.#goodCopies.size + this.#walCopies.length > 0 ||
+      world.faults.length > 0;
     let obstacle: string | null = null;
     for (let round = 0; round < RECOVERY_ROUNDS; round++) {
       await this.#step("restart, and check", async () => {
