@@ -40,5 +40,5 @@ export async function mayLackRecords(disk: ReadOnlyDisk, folder: string, listed:
   const { lost, damaged, logStartOffset, segmentBase } = checkpoint;
   if (lost !== undefined || damaged !== undefined || orphans.length > 0) return true;
   if (live[0].baseOffset > logStartOffset || live.at(-1)!.baseOffset < segmentBase) return true;
-  return missingSegments(listed, listedSizes(checkpoint)).length > 0;
+  return missingSegments(listed, listedSizes(checkpoint), logStartOffset).length > 0;
 }

@@ -204,10 +204,14 @@ class Healing {
   async planSalvage(suspects: ReadonlySet<Segment>): Promise<this> {
     const { state, sync, indexing, exclusively } = this.parts;
     const { live } = (await readPartitionFolder(state.disk, state.folder)).state;
+    const isInLog = (offset: number) => {
+      const { baseOffset, listed } = state.segments.floor(offset);
+      return baseOffset === offset && !listed.isMissing;
+    };
     // A file that has been put back is not given up.
     this.#haveFilesChanged = live.some(({ baseOffset, logBytes, isRemote }) =>
       (logBytes > 0 || isRemote) && state.damage.next("lost", baseOffset) === baseOffset &&
-      state.segments.floor(baseOffset).baseOffset !== baseOffset &&
+      !isInLog(baseOffset) &&
       baseOffset >= state.manifest.logStartOffset
     );
     if (this.#haveFilesChanged) return this;
@@ -293,7 +297,7 @@ class Healing {
   }
 
   async #examine(segment: Segment): Promise<Region> {
-    const { disk, segments } = this.#state;
+    const { disk } = this.#state;
     const offsets = rangeOf(segment);
     if (segment.isRemote) {
       const { value: stub } = await stubFile(disk, segment.stubPath).read();
@@ -308,8 +312,7 @@ class Healing {
       readError = error;
       return 0;
     });
-    // An empty segment already stands for a missing file, except that the log should start after a missing first file.
-    this.#haveFilesChanged ||= fileBytes === undefined && (segment.sizeBytes > 0 || segment === segments.first);
+    this.#haveFilesChanged ||= fileBytes === undefined && !segment.listed.isMissing;
     if (!fileBytes) return { ...offsets, ...NO_FILE, segment, gaps: [offsets], readError };
     const read: ScanSource["read"] = (at, into) => segment.lend(() => readAt(disk, segment.logPath, at, into));
     const file = pastBadSectors({ read }, (error) => readError = error);

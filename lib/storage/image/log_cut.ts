@@ -69,7 +69,7 @@ export class LogCut implements Disposable {
     const logStartOffset = Math.min(state.manifest.logStartOffset, logEndOffset);
     const all = state.segments.all.filter((one) => one.baseOffset < logEndOffset && one.endOffset > logStartOffset);
     // A missing segment becomes a gap at the end of the segment before it. The copy lacks its aborted transactions.
-    const missing = all.filter((one) => one.sizeBytes === 0 && one.aborted !== null && damage.has("lost", one));
+    const missing = all.filter((one) => one.listed.isMissing && one.aborted !== null);
     const unlisted = missing.flatMap(({ aborted, baseOffset, endOffset }) =>
       aborted!.entries().filter((one) => one.firstOffset < baseOffset).map(({ firstOffset }) => ({
         firstOffset,

@@ -92,8 +92,6 @@ export interface FoundLog extends FoundFolder {
   readonly newlyAwaited: StillAwaited | null;
   /** The live segments. Reads of the last segment already include the bytes that the WAL replay will write. */
   readonly segments: readonly Segment[];
-  /** Those of them that have no file. */
-  readonly missing: ReadonlySet<Segment>;
   readonly files: FoundFiles;
   readonly scan: ScanOutcome;
   /** What earlier leaders have found and is still true, and what this takeover has found. */
@@ -160,14 +158,13 @@ export async function readLog(takeover: Takeover, folder: FoundFolder, awaited: 
   const files = new FoundFiles(fence, replay.patches);
   const damage = recordedDamage(takeover, folder, awaited);
   const segments = expected.map((name) => segmentOf(takeover, folder, name, { files, damage }));
-  const missing = new Set(segments.filter(({ isLoaded }) => isLoaded));
   try {
     const { disk, hasDeposed: hasCrashed } = fence;
     const { returned, hasTransactions } = await findReturned(segments, damage);
-    for (const segment of missing) if (segment !== segments.at(-1)) damage.lose(segment, rangeOf(segment));
+    for (const segment of segments.slice(0, -1)) if (segment.listed.isMissing) damage.lose(segment, rangeOf(segment));
     const hints = hintsAfter(returned, hasTransactions, folder);
     const nowMs = clock.wallMs();
-    const log = { segments, missing, damage, syncedOffset };
+    const log = { segments, damage, syncedOffset };
     const scan = await scanLog({ ...folder, ...hints, ...log, disk, indexIntervalBytes, nowMs });
     await loadEmptyFront(disk, segments);
     return { ...folder, ...log, replay, awaited, newlyAwaited, files, scan, hasCrashed, returned };
@@ -225,7 +222,7 @@ export async function readFolder({ fence, leaderEpoch, handover, backup }: Takeo
   const syncedOffset = Math.max(handover?.syncedOffset ?? 0, backedUp?.endOffset ?? 0, ...recorded);
   const isListReliable = !names.has(CLEANER_CHECKPOINT_NAME) || hasCompleteLists(manifest);
   const listed = isListReliable ? listedSizes(checkpoint, manifest) : new Map<string, number>();
-  const missingNames = missingSegments({ state, names }, listed);
+  const missingNames = missingSegments({ state, names }, listed, manifest?.logStartOffset ?? checkpoint?.logStartOffset ?? 0);
   const expected = await expectedSegments(fence, { state, names }, missingNames);
   const segments = { state, names, listed, expected, isListOutdated: !isListReliable || missingNames.length > 0 };
   return { ...segments, manifest, checkpoint, snapshot, cleaner, syncedOffset, backedUp, events };
@@ -265,7 +262,7 @@ function awaitedAfter({ loss }: WalExamination, folder: FoundFolder): StillAwait
   return { ...loss.pointer, baseOffset: last.baseOffset, isGivenUp: false, endOffset: loss.gaps.at(-1)!.endOffset };
 }
 
-/** Builds a live segment from its file names. Only a missing segment is loaded at once, as an empty one. */
+/** Builds a live segment from its file names. */
 function segmentOf(
   takeover: Takeover,
   folder: FoundFolder,
@@ -289,7 +286,7 @@ function segmentOf(
   // Compaction has merged a segment that is not listed, so any file of that name is from before that pass.
   const unlistedBytes = isCompacted && checkpoint?.sealedSizes !== undefined && logName > oldestListed ? 1 : 0;
   const abortedChecksum = abortedChecksumOf(segment, folder);
-  segment.listed = { bytes: listed.get(logName) ?? unlistedBytes, abortedChecksum, isCompacted };
+  segment.listed = { bytes: listed.get(logName) ?? unlistedBytes, abortedChecksum, isCompacted, isMissing };
   if (name.isRemote) segment.stub = UNREAD_STUB;
   if (!isMissing) {
     segment.loadLater(

@@ -39,8 +39,12 @@ export function listedSizes(checkpoint: RecoveryCheckpoint | null, manifest: Man
   return sizes.set(logFileName(checkpoint.leaderEpoch ?? 0, checkpoint.segmentBase), checkpoint.position);
 }
 
-/** Returns the names of the listed .log files that are missing, and that affect the segments with files. */
-export function missingSegments({ state: { live, orphans }, names }: PartitionFolder, listed: SegmentSizes): string[] {
+/** Returns the names of the listed .log files that are missing, unless their offsets are deleted or replaced. */
+export function missingSegments(
+  { state: { live, orphans }, names }: PartitionFolder,
+  listed: SegmentSizes,
+  logStartOffset: number,
+): string[] {
   // Version 0.6.0 lists only the newest segments, but a `.txnindex` between two segments also shows a loss.
   const indexed = orphans.map(({ name }) => name).filter((name) =>
     name.endsWith(".txnindex") && parseSegmentFileName(name)!.baseOffset < (live.at(-1)?.baseOffset ?? 0)
@@ -50,9 +54,7 @@ export function missingSegments({ state: { live, orphans }, names }: PartitionFo
     const { epoch, baseOffset } = parseSegmentFileName(name)!;
     const before = live[partitionPoint(live, (segment) => segment.baseOffset <= baseOffset) - 1];
     // A later leader has replaced the segment, if that leader's own begins at or before the same offset.
-    if (before !== undefined) return before.epoch <= epoch;
-    // In front of the log, the name matters only if it makes the first file a dead segment.
-    return live.length > 0 && live[0].epoch < epoch;
+    return before === undefined ? (live[0]?.baseOffset ?? Infinity) > logStartOffset : before.epoch <= epoch;
   });
 }
 

@@ -144,9 +144,9 @@ function isEndUnknown(found: FoundLog): boolean {
 }
 
 /** Unsynced data begins at the checkpoint at the earliest, and is at most {@link MAX_UNSYNCED_BYTES} long. */
-function unsyncedPositionOf({ segments, missing, scan, replay }: FoundLog, logEndOffset: number): number | null {
+function unsyncedPositionOf({ segments, scan, replay }: FoundLog, logEndOffset: number): number | null {
   const last = segments.at(-1);
-  if (last === undefined || last.isRemote || missing.has(last) || scan.atCheckpoint || logEndOffset === 0) return null;
+  if (last === undefined || last.isRemote || last.listed.isMissing || scan.atCheckpoint || logEndOffset === 0) return null;
   // No rewrite is needed if the WAL replay reaches the log end: the bytes before a log's WAL entries are synced.
   const isReplayed = replay.patches.some(({ position, bytes }) =>
     position <= scan.unsyncedPosition && position + bytes.length >= last.sizeBytes

@@ -118,6 +118,7 @@ class Schedule {
       ["wait", 3, () => world.pass(random.pick([500, 6000, 6000, 20_000]))],
       ["harm", 5, () => this.#harm()],
       ["lose a file of the write-ahead log", this.#usesWal ? 3 : 0, withBroker(() => this.#loseWalFile())],
+      ["harm, and restart", 3, () => this.#stop().then(() => this.#harm()).then(() => this.#start())],
       ["fail reads", 3, () => this.#failReads()],
       ["write late", 1, withBroker(() => this.#writeLate())],
       ["copy", 1, () => this.#copy()],
@@ -199,7 +200,8 @@ class Schedule {
     const names = this.world.files.logs().map(({ name }) => name);
     const recent = this.#recent.at(-1) ?? "";
     const near = [names.find((name) => name >= recent), names.findLast((name) => name < recent)];
-    const name = random.pick([random.pick(names), random.pick(names), names.at(-1), ...near]) ?? names[0];
+    const aborting = names.find((name) => this.world.files.get(segmentFileName(stemOfFile(name), "txnindex")));
+    const name = random.pick([random.pick(names), random.pick(names), names.at(-1), aborting, ...near]) ?? names[0];
     this.#recent = [name];
     return name;
   }
@@ -251,7 +253,7 @@ class Schedule {
     return flipped;
   }
 
-  #failReads(log = this.#pickLog(), durationMs = this.random.pick([1000, 7000, 7000, 30_000, Infinity])): void {
+  #failReads(log = this.#pickLog(), fixed: Partial<ReadFault> = {}): void {
     const { world, random } = this;
     const name = log && random.pick([log, log, log, segmentFileName(stemOfFile(log), "txnindex")]);
     const file = random.chance(0.15) ? null : world.files.get(name ?? "")?.identity;
@@ -262,7 +264,8 @@ class Schedule {
       kind: random.pick(["io", "io", "io", "io", "permission", "stale", "no-descriptor"]),
       probability: random.pick([1, 1, 0.4]),
       victims: random.pick([["broker", "command"], ["broker", "command"], ["broker"], ["command"]]),
-      untilMs: world.clock.monotonicMs() + durationMs,
+      untilMs: world.clock.monotonicMs() + random.pick([1000, 7000, 7000, 30_000, Infinity]),
+      ...fixed,
     };
     world.trace.push(`    ${file === null ? "all files" : name}: ${JSON.stringify({ ...fault, file: undefined })}`);
     world.faults.push(fault);
@@ -271,8 +274,9 @@ class Schedule {
   /** The volume has a bad spell just when the operator has put files back. */
   async #restartWhileReadsFail(): Promise<void> {
     await this.#stop();
-    this.#putBack();
-    this.#failReads(this.#recent[0], 3000);
+    this.#putBack({ isCareful: this.random.chance(0.5) });
+    const untilMs = this.world.clock.monotonicMs() + 3000;
+    this.#failReads(this.#recent[0], { untilMs, kind: "io", victims: ["broker"] });
     await this.#start();
     await this.world.pass(this.random.pick([500, 8000]));
   }
