@@ -1,11 +1,14 @@
 /** For `kaas repair`: finds records lost from write-ahead logs, and records kept there for topics that are gone. */
 
+import { basename } from "node:path";
 import { offsetsText } from "../base/offset_range.ts";
 import type { DataFolders } from "../cluster/topics/data_folders.ts";
 import { deletedFolderName } from "../cluster/topics/deleted_topics.ts";
 import { idFile, tombstoneOf } from "../cluster/topics/topic_store.ts";
-import { type AwaitedWal, awaitedWalName, partitionStateOf, pendingWalPointers } from "../partition_state.ts";
+import { type AwaitedWal, awaitedWalName, parseUnreadable, pendingWalPointers } from "../partition_state.ts";
+import { isBadSector } from "../storage/segment/record_check.ts";
 import { givenUpFile } from "../storage/side_files/given_up.ts";
+import { listedPartitionFolder } from "../storage/takeover/partition_folder.ts";
 import { examineAwaited, examinePending, type WalLoss } from "../storage/takeover/wal_examination.ts";
 import { allFilesOf, readSet, readWalFolder, setsOf } from "../storage/wal/wal_files.ts";
 import { WalReader } from "../storage/wal/wal_reader.ts";
@@ -33,14 +36,20 @@ export async function findWalDamage(disk: Disk, folders: DataFolders): Promise<D
   const waiting: string[] = [];
   for await (const { partition, folder } of partitionsOf(disk, folders)) {
     const examiner = { disk, folder, walReader };
-    const state = partitionStateOf((await listIfExists(disk, folder)).map(({ name }) => ({ name, size: 0 })));
+    const { state, names } = listedPartitionFolder(await listIfExists(disk, folder));
     const note = (loss: WalLoss | null) => loss && losses.push({ ...loss, partition, folder });
-    for (const awaited of state.awaitedWals) {
-      const { mended, loss } = await examineAwaited(examiner, state, awaited);
-      if (mended !== null || (awaited.isGivenUp && loss !== null)) waiting.push(folder);
-      else note(loss);
+    try {
+      for (const awaited of state.awaitedWals) {
+        const { mended, loss } = await examineAwaited(examiner, state, awaited);
+        if (mended !== null || (awaited.isGivenUp && loss !== null)) waiting.push(folder);
+        else note(loss);
+      }
+      for (const pointer of pendingWalPointers(state)) note((await examinePending(examiner, state, pointer)).loss);
+    } catch (error) {
+      // A segment that the leader cannot read either has a repair of its own, which comes first.
+      const isRecorded = (name: string) => isBadSector(error) && parseUnreadable(name)?.fileName === basename(error.path);
+      if (!names.values().some(isRecorded)) throw error;
     }
-    for (const pointer of pendingWalPointers(state)) note((await examinePending(examiner, state, pointer)).loss);
   }
   const groups = Map.groupBy(losses, (loss) => `${isAwaited(loss.pointer)} ${loss.readError?.path ?? loss.paths}`);
   const damages = Array.from(groups.values(), (group) => damageOf(disk, group));

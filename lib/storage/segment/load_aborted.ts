@@ -57,10 +57,11 @@ export async function loadAborted(source: AbortedSource, segment: Segment): Prom
   return segment.abortedChanged;
 }
 
-/** An open transaction. `beforeGap` is set if a gap may have had the producer's marker, which makes two transactions. */
+/** A transaction that has no marker yet. A gap may have had one, and the records after the gap are then of another. */
 interface Open {
-  readonly firstOffset?: number;
-  readonly beforeGap?: OffsetRange;
+  readonly firstOffset: number;
+  /** The end of the latest gap; `firstOffset` if there was none. */
+  readonly gapEnd: number;
 }
 
 /** Finds the transactions that were aborted in `last`, or may have been. They may have begun in any segment. */
@@ -71,28 +72,26 @@ async function findAborted(source: AbortedSource, last: Segment) {
   const endsWithBatch = await scan(source, last, () => needsEarlier = true, (bytes, start) => {
     needsEarlier ||= isAbort(bytes, start);
   });
-  /** By producer ID. */
+  /** By producer ID, oldest first. */
   const open = new Map<number, Open>();
   for (const segment of needsEarlier ? source.segments.filter((one) => one.baseOffset <= last.baseOffset) : []) {
-    const takeGap = (endOffset: number) => {
-      for (const [id, { firstOffset, beforeGap }] of open) {
-        const range = { firstOffset: beforeGap?.firstOffset ?? firstOffset!, endOffset };
-        if (segment === last) undecided.push(range);
-        open.set(id, firstOffset === undefined ? { beforeGap } : { beforeGap: range });
+    const takeGap = (gapEnd: number) => {
+      for (const [id, { firstOffset }] of open) {
+        if (segment === last) undecided.push({ firstOffset, endOffset: gapEnd });
+        open.set(id, { firstOffset, gapEnd });
       }
     };
     await scan(source, segment, takeGap, (bytes, start) => {
       const id = producerId(bytes, start);
       const offset = baseOffset(bytes, start);
-      const { firstOffset, beforeGap } = open.get(id) ?? {};
-      if (!isControl(bytes, start)) return void open.set(id, { firstOffset: firstOffset ?? offset, beforeGap });
+      const { firstOffset, gapEnd } = open.get(id) ?? { firstOffset: offset, gapEnd: offset };
+      if (!isControl(bytes, start)) return void open.set(id, { firstOffset, gapEnd });
       open.delete(id);
       if (segment !== last || !isAbort(bytes, start)) return;
-      if (beforeGap !== undefined) undecided.push(beforeGap);
-      const stable = open.values().reduce((min, one) => Math.min(min, one.firstOffset ?? min), offset + 1);
-      if (firstOffset !== undefined) {
-        aborted.add({ producerId: id, firstOffset, lastOffset: offset, lastStableOffset: stable });
-      }
+      if (firstOffset < gapEnd) undecided.push({ firstOffset, endOffset: gapEnd });
+      const [oldest] = open.values();
+      const lastStableOffset = oldest?.firstOffset ?? offset + 1;
+      if (gapEnd < offset) aborted.add({ producerId: id, firstOffset: gapEnd, lastOffset: offset, lastStableOffset });
     });
   }
   return { aborted, undecided, endsWithBatch };
