@@ -192,7 +192,7 @@ async function lostRecords(disk: Disk, folders: DataFolders): Promise<Damage[]> 
       files: [folder],
       effect:
         `${partition} lacks ${offsetsText(offsets)}. If you have good copies of the segments, put them back and ` +
-        "restart the partition's broker: the records then return. Repairing instead gives them up permanently, and " +
+        "restart the partition's broker: the records then return. Repairing instead gives them up, and " +
         "consumers skip the gaps.",
       repair: () => givenUpFile(disk, `${folder}/${GIVEN_UP_NAME}`).write(unfenced(disk), { offsets }),
     });

@@ -47,7 +47,8 @@ export async function findWalDamage(disk: Disk, folders: DataFolders): Promise<D
       for (const pointer of pendingWalPointers(state)) note((await examinePending(examiner, state, pointer)).loss);
     } catch (error) {
       // A segment that the leader cannot read either has a repair of its own, which comes first.
-      const isRecorded = (name: string) => isBadSector(error) && parseUnreadable(name)?.fileName === basename(error.path);
+      const isRecorded = (name: string) =>
+        isBadSector(error) && parseUnreadable(name)?.fileName === basename(error.path);
       if (!names.values().some(isRecorded)) throw error;
     }
   }

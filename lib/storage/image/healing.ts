@@ -510,7 +510,7 @@ class Healing {
   async #setSideFilesBack(): Promise<boolean> {
     if (this.backup === undefined) return false;
     const { fence, folder, segments, logStartOffset } = this.#state;
-    const { logEndOffset: offset, producers, undecided, cleaner: formerCleaner, beyondRepair = [] } = this.backup.image;
+    const { logEndOffset: offset, producers, undecided, cleaner: formerCleaner } = this.backup.image;
     if (this.cleaner) {
       const horizonMs = formerCleaner?.horizonMs ?? this.cleaner.horizonMs;
       await writeCleanerCheckpoint(fence, { ...this.cleaner, cleanedUpTo: formerCleaner?.cleanedUpTo ?? 0, horizonMs });
@@ -522,7 +522,7 @@ class Healing {
       ...this.#state.damage.offsets("given-up"),
     ];
     const isReplayable = Math.max(logStartOffset, this.cleaner?.cleanedUpTo ?? 0) <= offset &&
-      lacked.every(({ endOffset }) => endOffset <= offset) && beyondRepair.length === 0;
+      lacked.every(({ endOffset }) => endOffset <= offset);
     if (!isReplayable) return false;
     const abortedIn = segments.all.filter(({ mayHaveAborted }) => mayHaveAborted).map(({ baseOffset }) => baseOffset);
     await fence.replace([snapshotFile(folder, { entries: () => producers, undecided }, { offset, abortedIn })]);

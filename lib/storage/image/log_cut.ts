@@ -1,11 +1,12 @@
 /** A log's end at one moment. Appends continue, but no segment is removed or replaced until the cut is disposed of. */
 
 import { ErrorCode } from "../../base/errors.ts";
-import { difference, rangeOf, union } from "../../base/offset_range.ts";
+import { difference, type OffsetRange, rangeOf, union } from "../../base/offset_range.ts";
 import { CLEANER_CHECKPOINT_NAME, segmentStem, stemOfFile } from "../../partition_state.ts";
 import { DiskError, isGone } from "../../volume/disk/disk.ts";
 import { LogState } from "../log/log_state.ts";
 import { LogSync } from "../log/log_sync.ts";
+import type { SegmentIndexing } from "../log/segment_indexing.ts";
 import { ShareStore, type StoredShare } from "../log/share_store.ts";
 import { BLOCK_BYTES } from "../remote/extent.ts";
 import { Segment, SMALL_SEGMENT_BYTES } from "../segment/segment.ts";
@@ -18,6 +19,7 @@ export const MAX_GROWING_BYTES = 1024 * 1024;
 interface CutParts {
   readonly state: LogState;
   readonly sync: LogSync;
+  readonly indexing: SegmentIndexing;
   readonly shares: ShareStore;
   /** Serializes `run` with the operations that remove or replace segments. */
   exclusively(run: () => Promise<void>): Promise<void>;
@@ -59,7 +61,7 @@ export class LogCut implements Disposable {
 
   /** Makes the log durable up to the cut, and calls `keep` for each file of the image. @throws {DiskError} */
   async image(keep: KeepFile): Promise<LogImage> {
-    const { state, state: { disk, fence, folder, damage }, sync, flush } = this.parts;
+    const { state, state: { disk, fence, folder, damage }, sync, indexing, flush } = this.parts;
     await this.#pinned.promise;
     await state.loadSegments();
     if (await flush() !== ErrorCode.NONE) throw new DiskError("io", "sync", folder);
@@ -68,15 +70,15 @@ export class LogCut implements Disposable {
     const { logEndOffset } = this.#end;
     const logStartOffset = Math.min(state.manifest.logStartOffset, logEndOffset);
     const all = state.segments.all.filter((one) => one.baseOffset < logEndOffset && one.endOffset > logStartOffset);
-    // A missing segment becomes a gap at the end of the segment before it. The copy lacks its aborted transactions.
-    const missing = all.filter((one) => one.listed.isMissing && one.aborted !== null);
-    const unlisted = missing.flatMap(({ aborted, baseOffset, endOffset }) =>
-      aborted!.entries().filter((one) => one.firstOffset < baseOffset).map(({ firstOffset }) => ({
-        firstOffset,
-        endOffset,
-      }))
-    );
-    const live = all.filter((one) => !missing.includes(one));
+    const live = all.filter(({ listed }) => !listed.isMissing);
+    const missing = all.filter(({ listed }) => listed.isMissing);
+    // The image has no file of a missing segment, and so lacks the transactions that were aborted there.
+    const undecided: OffsetRange[] = [];
+    for (const segment of missing) {
+      await indexing.aborted(segment);
+      const earlier = segment.aborted!.entries().filter(({ firstOffset }) => firstOffset < segment.baseOffset);
+      undecided.push(...earlier.map(({ firstOffset }) => ({ firstOffset, endOffset: segment.endOffset })));
+    }
     await sync.exclusively(async () => {
       for (const segment of live) if (segment.abortedChanged) await segment.saveAborted(fence);
     });
@@ -93,15 +95,18 @@ export class LogCut implements Disposable {
     // The offsets before the first segment are examined together with that segment.
     const suspects = state.segments.all.filter((one) => damage.has("suspect", one));
     const front = suspects[0] === state.segments.first ? [{ firstOffset: 0, endOffset: suspects[0].baseOffset }] : [];
+    const givenUp = damage.offsets("given-up");
     const beyondRepair = difference(damage.unavailable, [...front, ...suspects.map(rangeOf)]);
     return {
       ...this.#end,
-      undecided: union([...state.producers.undecided, ...unlisted]),
+      undecided: union([...state.producers.undecided, ...undecided]),
       logStartOffset,
       segments,
       shares: [...shares],
       cleaner: cleaner?.value ?? null,
       beyondRepair,
+      ...missing.length > 0 && { missing: missing.map(({ epoch, baseOffset }) => ({ epoch, baseOffset })) },
+      ...givenUp.length > 0 && { givenUp },
     };
   }
 

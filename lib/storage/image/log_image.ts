@@ -45,6 +45,9 @@ export interface LogImage {
   readonly cleaner: CleanerCheckpoint | null;
   /** The offsets that the leader has found neither on the volume nor in the backup. */
   readonly beyondRepair?: readonly OffsetRange[] | undefined;
+  /** The segments that have no file. Each still ends the segment before it; see `takeover/listed_segments.ts`. */
+  readonly missing?: readonly SegmentName[] | undefined;
+  readonly givenUp?: readonly OffsetRange[] | undefined;
 }
 
 /** A segment of an image, with the stem of its file names and the offset at which the next segment begins. */
@@ -107,7 +110,7 @@ export async function writeLog(
   image: LogImage,
   { place, detachment }: { readonly place: PlaceFile; readonly detachment?: DetachOptions | undefined },
 ): Promise<string[]> {
-  const { segments, logStartOffset, logEndOffset, undecided, cleaner } = image;
+  const { segments, logStartOffset, logEndOffset, undecided, cleaner, givenUp } = image;
   const epoch = detachment?.epochAfter(image.epoch) ?? image.epoch + 1;
   for (const segment of segments) {
     await settleAll(segment.files.map((name) => place(segment, name, `${folder}/${name}`)));
@@ -123,9 +126,18 @@ export async function writeLog(
     highWatermark = nextOffset(batch);
   }
   const abortedIn = segments.filter(({ mayHaveAborted }) => mayHaveAborted).map(({ baseOffset }) => baseOffset);
+  const lastName = logNameOf({ epoch, baseOffset: logEndOffset });
+  const missing =
+    image.missing?.filter(({ baseOffset }) => baseOffset < logEndOffset).map((one) => ({ ...one, bytes: 0 })) ?? [];
   const files = [
-    { path: `${folder}/${logNameOf({ epoch, baseOffset: logEndOffset })}`, bytes: concatenate(batches) },
-    manifestFile(folder, { epoch, highWatermark, logStartOffset, others: {} }),
+    { path: `${folder}/${lastName}`, bytes: concatenate(batches) },
+    manifestFile(folder, {
+      epoch,
+      highWatermark,
+      logStartOffset,
+      ...missing.length > 0 && { segments: [lastName] },
+      others: {},
+    }),
     snapshotFile(folder, { entries: () => producers, undecided }, { offset: logEndOffset, abortedIn }),
     checkpointFile(folder, {
       segmentBase: logEndOffset,
@@ -133,9 +145,10 @@ export async function writeLog(
       highWatermark: logEndOffset,
       leaderEpoch: epoch,
       logStartOffset,
-      sealedSizes: new Map(segments.map((segment) => [logNameOf(segment), segment.bytes])),
+      sealedSizes: new Map([...segments, ...missing].map((segment) => [logNameOf(segment), segment.bytes])),
       damaged: segments.filter(({ isDamaged }) => isDamaged).map(logNameOf),
       lost: image.beyondRepair?.length ? image.beyondRepair : undefined,
+      givenUp,
     }),
     ...cleaner ? [cleanerCheckpointFile(folder, cleaner)] : [],
   ];

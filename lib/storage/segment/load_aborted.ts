@@ -20,7 +20,7 @@ export interface AbortedSource {
   /** Learns of the gaps that a scan of the log meets. */
   readonly damage: LogDamage;
   /** Learns of the transactions whose outcome the log does not show. */
-  readonly producers: { addUndecided(ranges: readonly OffsetRange[]): void };
+  readonly producers: { noteIncomplete(endOffset: number, undecided: readonly OffsetRange[]): void };
   /** Markers from this offset on are left out, because the caller's own scan finds them. */
   readonly replayedFrom?: number;
   /** Returns true to abort a scan of the log, so that a long scan does not delay a change of leader. */
@@ -28,7 +28,7 @@ export interface AbortedSource {
 }
 
 /**
- * Sets `segment.aborted`. Resolves to whether the file was wrong; the next checkpoint then replaces it.
+ * Sets `segment.aborted`. Resolves to whether the file was damaged. The next checkpoint replaces a wrong file.
  * @throws {DiskError} `"closed"` if it was stopped
  */
 export async function loadAborted(source: AbortedSource, segment: Segment): Promise<boolean> {
@@ -50,11 +50,11 @@ export async function loadAborted(source: AbortedSource, segment: Segment): Prom
   }
 
   const isComplete = found.aborted.checksum() === listed.abortedChecksum && !segment.mayBeOtherVersion;
-  if (!isComplete) producers.addUndecided(found.undecided);
+  if (!isComplete && found.hasGaps) producers.noteIncomplete(segment.endOffset, found.undecided);
   segment.aborted = found.aborted;
   segment.abortedChanged = found.aborted.checksum() !== checksum;
   if (!source.damage.isDamaged(segment)) listed.bytes = 0;
-  return segment.abortedChanged;
+  return saved === null;
 }
 
 /** A transaction that has no marker yet. A gap may have had one, and the records after the gap are then of another. */
@@ -69,6 +69,7 @@ async function findAborted(source: AbortedSource, last: Segment) {
   const aborted = new AbortedTransactions();
   const undecided: OffsetRange[] = [];
   let needsEarlier = false;
+  let hasGaps = false;
   const endsWithBatch = await scan(source, last, () => needsEarlier = true, (bytes, start) => {
     needsEarlier ||= isAbort(bytes, start);
   });
@@ -76,6 +77,7 @@ async function findAborted(source: AbortedSource, last: Segment) {
   const open = new Map<number, Open>();
   for (const segment of needsEarlier ? source.segments.filter((one) => one.baseOffset <= last.baseOffset) : []) {
     const takeGap = (gapEnd: number) => {
+      hasGaps = true;
       for (const [id, { firstOffset }] of open) {
         if (segment === last) undecided.push({ firstOffset, endOffset: gapEnd });
         open.set(id, { firstOffset, gapEnd });
@@ -94,7 +96,7 @@ async function findAborted(source: AbortedSource, last: Segment) {
       if (gapEnd < offset) aborted.add({ producerId: id, firstOffset: gapEnd, lastOffset: offset, lastStableOffset });
     });
   }
-  return { aborted, undecided, endsWithBatch };
+  return { aborted, undecided, hasGaps, endsWithBatch };
 }
 
 /**

@@ -193,11 +193,18 @@ function recordedDamage(takeover: Takeover, { checkpoint, state }: FoundFolder, 
   return damage;
 }
 
-/** If records have returned that concern a transaction, only a scan of the whole log finds the state of all of them. */
-function hintsAfter(returned: readonly OffsetRange[], hasTransactions: boolean, { snapshot }: FoundFolder) {
-  const undecided = snapshot?.undecided?.filter((range) => intersection(returned, range).length === 0);
-  if (!hasTransactions && undecided?.length === snapshot?.undecided?.length) return {};
-  return { checkpoint: null, snapshot: snapshot && { ...snapshot, offset: null, undecided } };
+/**
+ * Returns the side files from which the scan starts. If the producer snapshot was made without records that have
+ * returned, and those concern a transaction, only a scan of the whole log finds the state of all transactions.
+ */
+function hintsAfter(returned: readonly OffsetRange[], hasTransactions: boolean, { checkpoint, snapshot }: FoundFolder) {
+  if (snapshot === null) return {};
+  const incompleteBelow = snapshot.incompleteBelow ?? checkpoint?.lost?.at(-1)?.endOffset ?? 0;
+  const undecided = snapshot.undecided?.filter((range) => intersection(returned, range).length === 0);
+  const lacksTransactions = hasTransactions && returned[0]?.firstOffset < incompleteBelow;
+  const isOutdated = lacksTransactions || undecided?.length !== snapshot.undecided?.length;
+  if (!isOutdated) return { snapshot: { ...snapshot, incompleteBelow } };
+  return { checkpoint: null, snapshot: { ...snapshot, offset: null, undecided } };
 }
 
 /** Reads the side files. @throws {FencedError} if they have a higher epoch */
@@ -222,7 +229,11 @@ export async function readFolder({ fence, leaderEpoch, handover, backup }: Takeo
   const syncedOffset = Math.max(handover?.syncedOffset ?? 0, backedUp?.endOffset ?? 0, ...recorded);
   const isListReliable = !names.has(CLEANER_CHECKPOINT_NAME) || hasCompleteLists(manifest);
   const listed = isListReliable ? listedSizes(checkpoint, manifest) : new Map<string, number>();
-  const missingNames = missingSegments({ state, names }, listed, manifest?.logStartOffset ?? checkpoint?.logStartOffset ?? 0);
+  const missingNames = missingSegments(
+    { state, names },
+    listed,
+    manifest?.logStartOffset ?? checkpoint?.logStartOffset ?? 0,
+  );
   const expected = await expectedSegments(fence, { state, names }, missingNames);
   const segments = { state, names, listed, expected, isListOutdated: !isListReliable || missingNames.length > 0 };
   return { ...segments, manifest, checkpoint, snapshot, cleaner, syncedOffset, backedUp, events };

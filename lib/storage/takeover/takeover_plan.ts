@@ -93,7 +93,9 @@ function extentFound(found: FoundLog): Extent {
     (manifest !== null && logStartOffset === logEndOffset);
   const deletedOffset = isRecorded ? formerStart : logStartOffset;
   noteMissing(deletedOffset, logStartOffset);
-  const end = Math.max(logEndOffset, syncedOffset) + (isEndUnknown(found) ? SKIPPED_OFFSETS : 0);
+  // If the WAL is damaged too, skip twice: the return of the last segment must not count as proof of the log's end.
+  const skips = !isEndUnknown(found) ? 0 : found.replay.loss !== null && lacksLastSegment(found) ? 2 : 1;
+  const end = Math.max(logEndOffset, syncedOffset) + skips * SKIPPED_OFFSETS;
   noteMissing(logEndOffset, Math.max(end, highWatermark));
   // An empty log starts at its end, unless it awaits records of a damaged WAL. Advancing the log start offset would
   // then hide the loss from consumers, and exclude the records if they are recovered.
@@ -146,7 +148,9 @@ function isEndUnknown(found: FoundLog): boolean {
 /** Unsynced data begins at the checkpoint at the earliest, and is at most {@link MAX_UNSYNCED_BYTES} long. */
 function unsyncedPositionOf({ segments, scan, replay }: FoundLog, logEndOffset: number): number | null {
   const last = segments.at(-1);
-  if (last === undefined || last.isRemote || last.listed.isMissing || scan.atCheckpoint || logEndOffset === 0) return null;
+  if (last === undefined || last.isRemote || last.listed.isMissing || scan.atCheckpoint || logEndOffset === 0) {
+    return null;
+  }
   // No rewrite is needed if the WAL replay reaches the log end: the bytes before a log's WAL entries are synced.
   const isReplayed = replay.patches.some(({ position, bytes }) =>
     position <= scan.unsyncedPosition && position + bytes.length >= last.sizeBytes

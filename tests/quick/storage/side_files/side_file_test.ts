@@ -30,7 +30,10 @@ storageTest("A producer snapshot round-trips; one from another implementation ha
   state.record({ ...batch, baseSequence: 2 }, 12, 78);
   await replaceFiles(bench.disk, [snapshotFile(bench.folder, state, { offset: 14, abortedIn: [5] })]);
   const read = await readSnapshot(bench.disk, bench.folder);
-  assert.deepEqual(read, { kind: "present", value: { offset: 14, abortedIn: [5], entries: [...state.entries()] } });
+  assert.deepEqual(read, {
+    kind: "present",
+    value: { offset: 14, abortedIn: [5], incompleteBelow: 0, entries: [...state.entries()] },
+  });
   bench.writeJson("producer-state.snapshot", { version: 1 });
   assert.deepEqual(await readSnapshot(bench.disk, bench.folder), {
     kind: "present",

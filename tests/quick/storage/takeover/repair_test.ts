@@ -7,10 +7,12 @@ import type { OffsetRange } from "../../../../lib/base/offset_range.ts";
 import { unreadableFiles } from "../../../../lib/broker/partitions/lost_records.ts";
 import { logFileName, segmentStem } from "../../../../lib/partition_state.ts";
 import { inlineCleaner } from "../../../../lib/storage/compaction/cleaning_task.ts";
+import { linkingFrom, writeLog } from "../../../../lib/storage/image/log_image.ts";
 import type { PartitionLog } from "../../../../lib/storage/partition_log.ts";
+import { temporaryFolder } from "../../../support/volumes/temporary_folder.ts";
 import {
   batchOf,
-  type Bench,
+  Bench,
   damage,
   endMarker,
   failing,
@@ -205,4 +207,38 @@ storageTest("Compaction keeps the end of a segment after which offsets were skip
   await compact(log);
   assert.deepEqual(await offsetsOf(log), [1, 2 ** 31]);
   await log.relinquish();
+});
+
+storageTest("The return of a segment leaves a transaction decided whose marker was given up", async (bench) => {
+  const other = batchOf(1, { producerId: 8, producerEpoch: 0, baseSequence: 0, isTransactional: true });
+  const segments = [[transactional(2)], [endMarker(7, "commit")], [other, endMarker(8, "commit")], [batchOf(1)]];
+  await (await write(await bench.takeOver(1), ...segments)).relinquish();
+  remove(bench, logFileName(1, 2));
+  const damaged = await bench.takeOver(2, {}, healing);
+  await heal(damaged, damaged.lostOffsets);
+  await damaged.abandon();
+  const bytes = remove(bench, logFileName(1, 3));
+  await (await bench.takeOver(3)).relinquish();
+  writeFileSync(bench.path(logFileName(1, 3)), bytes);
+  const log = await bench.takeOver(4);
+  assert.deepEqual([log.lostOffsets, log.undecidedOffsets, log.lastStableOffset], [[], [], 6]);
+  await log.relinquish();
+});
+
+storageTest("A copy of a log lacks its missing segment too, and guesses no outcome", async (bench) => {
+  await (await write(await bench.takeOver(1), [transactional(5)])).abandon();
+  await (await write(await bench.takeOver(2), [endMarker(7, "abort")], [batchOf(1)])).relinquish();
+  appendFileSync(bench.path(logFileName(1, 0)), batchOf(1, { baseOffset: 5, leaderEpoch: 1 }));
+  remove(bench, logFileName(2, 5));
+  const log = await bench.takeOver(3);
+  using folder = temporaryFolder();
+  {
+    using cut = log.cut();
+    const image = await cut.image(() => Promise.resolve());
+    await writeLog(bench.disk, folder.path, image, { place: linkingFrom(bench.disk, bench.path("")) });
+  }
+  await log.relinquish();
+  const copy = await new Bench(folder.path).takeOver(9);
+  assert.deepEqual([copy.lostOffsets, copy.undecidedOffsets], [[range(5, 6)], [range(0, 6)]]);
+  await copy.relinquish();
 });

@@ -60,6 +60,7 @@ class Schedule {
   /** The files that the latest steps have touched. Faults that meet are more likely to find something. */
   #recent: string[] = [];
   #hasCompacted = false;
+  #hasLostWal = false;
   /** Each puts a file of a write-ahead log back. */
   readonly #walCopies: (() => void)[] = [];
   #lateWrites: (() => void)[] = [];
@@ -238,6 +239,7 @@ class Schedule {
     if (putBack !== null) this.#walCopies.push(putBack);
     // The records return only as long as nothing else happens to their segment.
     if (this.#goodCopies.size > 0) this.#isReversible = false;
+    this.#hasLostWal ||= putBack !== null;
   }
 
   #flawed(bytes: Uint8Array, way: "shorten" | "flip"): Uint8Array {
@@ -395,7 +397,7 @@ class Schedule {
     const isWritten = epoch === this.world.epoch && this.world.broker !== null;
     if (this.#isTail(name) && (changesContent || isWritten)) this.#isReversible = false;
     // An interrupted takeover has not recorded its segment, so kaas cannot know that file for the crashed leader's last.
-    if (!this.#epochs.has(epoch)) this.#isReversible = false;
+    if (!this.#epochs.has(epoch) || this.#hasLostWal) this.#isReversible = false;
     if (isWritten && this.world.files.logs().every((log) => log.name <= name)) this.#isReversible = false;
   }
 
