@@ -32,7 +32,7 @@ export interface AbortedSource {
  * @throws {DiskError} `"closed"` if it was stopped
  */
 export async function loadAborted(source: AbortedSource, segment: Segment): Promise<boolean> {
-  const { disk, producers, replayedFrom = Infinity } = source;
+  const { disk, damage, producers, replayedFrom = Infinity } = source;
   const { listed } = segment;
   await segment.load();
   const bytes = await readIfExists(disk, segment.abortedPath);
@@ -50,10 +50,13 @@ export async function loadAborted(source: AbortedSource, segment: Segment): Prom
   }
 
   const isComplete = found.aborted.checksum() === listed.abortedChecksum && !segment.mayBeOtherVersion;
-  if (!isComplete && found.hasGaps) producers.noteIncomplete(segment.endOffset, found.undecided);
+  const hasGaps = Math.min(damage.next("lost", 0), damage.next("given-up", 0)) < segment.endOffset;
+  if (!isComplete && (hasGaps || found.undecided.length > 0)) {
+    producers.noteIncomplete(segment.endOffset, found.undecided);
+  }
   segment.aborted = found.aborted;
   segment.abortedChanged = found.aborted.checksum() !== checksum;
-  if (!source.damage.isDamaged(segment)) listed.bytes = 0;
+  if (!damage.isDamaged(segment)) listed.bytes = 0;
   return saved === null;
 }
 
@@ -69,7 +72,6 @@ async function findAborted(source: AbortedSource, last: Segment) {
   const aborted = new AbortedTransactions();
   const undecided: OffsetRange[] = [];
   let needsEarlier = false;
-  let hasGaps = false;
   const endsWithBatch = await scan(source, last, () => needsEarlier = true, (bytes, start) => {
     needsEarlier ||= isAbort(bytes, start);
   });
@@ -77,7 +79,6 @@ async function findAborted(source: AbortedSource, last: Segment) {
   const open = new Map<number, Open>();
   for (const segment of needsEarlier ? source.segments.filter((one) => one.baseOffset <= last.baseOffset) : []) {
     const takeGap = (gapEnd: number) => {
-      hasGaps = true;
       for (const [id, { firstOffset }] of open) {
         if (segment === last) undecided.push({ firstOffset, endOffset: gapEnd });
         open.set(id, { firstOffset, gapEnd });
@@ -96,7 +97,7 @@ async function findAborted(source: AbortedSource, last: Segment) {
       if (gapEnd < offset) aborted.add({ producerId: id, firstOffset: gapEnd, lastOffset: offset, lastStableOffset });
     });
   }
-  return { aborted, undecided, hasGaps, endsWithBatch };
+  return { aborted, undecided, endsWithBatch };
 }
 
 /**

@@ -30,11 +30,8 @@ export async function completeLostSegments(leader: Leader, { state, names }: Par
     if (!segment?.endOffset) continue;
     const path = `${fence.folder}/${name}`;
     const piece = { segmentBase: lost.baseOffset, position: lost.position, batches: await fence.disk.readFile(path) };
-    const { mended, gaps } = await examineSealed(fence, segment, {
-      pieces: [piece],
-      syncedOffset: 0,
-      isEndKnown: true,
-    });
+    const tail = { pieces: [piece], syncedOffset: 0, isEndKnown: true };
+    const { mended, gaps } = await examineSealed(fence, segment, tail, lost.baseOffset);
     if (mended !== null) {
       const { patches, sizeBytes: end } = mended;
       await rewriteSegment(

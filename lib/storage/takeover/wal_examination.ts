@@ -117,11 +117,16 @@ export async function examineAwaited(
   return { mended, loss: lossOf(awaited, tail, gaps) };
 }
 
-/** Checks whether `tail` fills gaps of a sealed segment. Returns the gaps that would remain. @throws {DiskError} */
+/**
+ * Checks whether `tail` fills gaps of a sealed segment. Returns the gaps that would remain.
+ * @param lastKnownBase the base offset of the last segment that the takeover after the loss knew of
+ * @throws {DiskError}
+ */
 export async function examineSealed(
   examiner: Pick<Examiner, "disk" | "folder">,
   segment: SegmentState,
   tail: Pick<LoggedTail, "syncedOffset" | "isEndKnown"> & { readonly pieces: readonly Piece[] },
+  lastKnownBase = segment.baseOffset,
 ) {
   const { baseOffset } = segment;
   const endOffset = segment.endOffset!;
@@ -133,7 +138,7 @@ export async function examineSealed(
   const patches = patchesFor(segment, tail.pieces);
   const syncedOffset = Math.max(tail.syncedOffset, endOffset - SKIPPED_OFFSETS);
   const { gaps, sizeBytes, end } = await checkPatched(examiner, segment, patches, syncedOffset);
-  const hasSkipped = endOffset - baseOffset >= SKIPPED_OFFSETS;
+  const hasSkipped = endOffset - lastKnownBase >= SKIPPED_OFFSETS;
   // A takeover skipped 2³¹ offsets because the log end was unknown. If the WAL now shows that the log ended at, say,
   // 103, nothing from 103 on was acknowledged. Cut the segment there, and end it with an empty batch.
   const hasEnd = hasSkipped && tail.isEndKnown && end.nextOffset >= syncedOffset;
