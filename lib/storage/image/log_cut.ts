@@ -1,7 +1,7 @@
 /** A log's end at one moment. Appends continue, but no segment is removed or replaced until the cut is disposed of. */
 
 import { ErrorCode } from "../../base/errors.ts";
-import { difference, type OffsetRange, rangeOf, union } from "../../base/offset_range.ts";
+import { difference, rangeOf } from "../../base/offset_range.ts";
 import { CLEANER_CHECKPOINT_NAME, segmentStem, stemOfFile } from "../../partition_state.ts";
 import { DiskError, isGone } from "../../volume/disk/disk.ts";
 import { LogState } from "../log/log_state.ts";
@@ -71,14 +71,10 @@ export class LogCut implements Disposable {
     const logStartOffset = Math.min(state.manifest.logStartOffset, logEndOffset);
     const all = state.segments.all.filter((one) => one.baseOffset < logEndOffset && one.endOffset > logStartOffset);
     const live = all.filter(({ listed }) => !listed.isMissing);
-    const missing = all.filter(({ listed }) => listed.isMissing);
-    // The image has no file of a missing segment, and so lacks the transactions that were aborted there.
-    const undecided: OffsetRange[] = [];
-    for (const segment of missing) {
+    const missing = await Array.fromAsync(all.filter(({ listed }) => listed.isMissing), async (segment) => {
       await indexing.aborted(segment);
-      const earlier = segment.aborted!.entries().filter(({ firstOffset }) => firstOffset < segment.baseOffset);
-      undecided.push(...earlier.map(({ firstOffset }) => ({ firstOffset, endOffset: segment.endOffset })));
-    }
+      return { epoch: segment.epoch, baseOffset: segment.baseOffset, aborted: segment.aborted!.entries() };
+    });
     await sync.exclusively(async () => {
       for (const segment of live) if (segment.abortedChanged) await segment.saveAborted(fence);
     });
@@ -99,13 +95,13 @@ export class LogCut implements Disposable {
     const beyondRepair = difference(damage.unavailable, [...front, ...suspects.map(rangeOf)]);
     return {
       ...this.#end,
-      undecided: union([...state.producers.undecided, ...undecided]),
+      undecided: state.producers.undecided,
       logStartOffset,
       segments,
       shares: [...shares],
       cleaner: cleaner?.value ?? null,
       beyondRepair,
-      ...missing.length > 0 && { missing: missing.map(({ epoch, baseOffset }) => ({ epoch, baseOffset })) },
+      ...missing.length > 0 && { missing },
       ...givenUp.length > 0 && { givenUp },
     };
   }

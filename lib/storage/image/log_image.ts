@@ -5,7 +5,7 @@
 
 import { settleAll } from "../../base/async/settle_all.ts";
 import type { OffsetRange } from "../../base/offset_range.ts";
-import { logFileName, type SegmentName, segmentStem } from "../../partition_state.ts";
+import { logFileName, segmentFileName, type SegmentName, segmentStem } from "../../partition_state.ts";
 import { nextOffset, setBaseOffset, setLeaderEpoch } from "../../protocol/records/batch.ts";
 import { concatenate } from "../../protocol/records/concatenate.ts";
 import { buildEndTransactionMarker } from "../../protocol/records/control.ts";
@@ -13,6 +13,7 @@ import { writeSynced } from "../../volume/disk/atomic_replace.ts";
 import { copyFile, linkOrCopy } from "../../volume/disk/copy_file.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
 import { type StoredShare, writeShares } from "../log/share_store.ts";
+import { type AbortedTransaction, AbortedTransactions } from "../segment/aborted_transactions.ts";
 import { type CleanerCheckpoint, cleanerCheckpointFile } from "../side_files/cleaner_checkpoint.ts";
 import { manifestFile } from "../side_files/manifest.ts";
 import { snapshotFile } from "../side_files/producer_snapshot.ts";
@@ -46,7 +47,7 @@ export interface LogImage {
   /** The offsets that the leader has found neither on the volume nor in the backup. */
   readonly beyondRepair?: readonly OffsetRange[] | undefined;
   /** The segments that have no file. Each still ends the segment before it; see `takeover/listed_segments.ts`. */
-  readonly missing?: readonly SegmentName[] | undefined;
+  readonly missing?: readonly (SegmentName & { readonly aborted: readonly AbortedTransaction[] })[] | undefined;
   readonly givenUp?: readonly OffsetRange[] | undefined;
 }
 
@@ -125,10 +126,12 @@ export async function writeLog(
     setLeaderEpoch(batch, 0, epoch);
     highWatermark = nextOffset(batch);
   }
-  const abortedIn = segments.filter(({ mayHaveAborted }) => mayHaveAborted).map(({ baseOffset }) => baseOffset);
+  const missing = image.missing?.filter(({ baseOffset }) => baseOffset < logEndOffset) ?? [];
+  const missingAborts = missing.filter(({ aborted }) => aborted.length > 0);
+  const indexed = [...segments.filter(({ mayHaveAborted }) => mayHaveAborted), ...missingAborts];
+  const abortedIn = indexed.map(({ baseOffset }) => baseOffset).sort((a, b) => a - b);
+  const listed = [...segments, ...missing.map((name) => ({ ...name, bytes: 0 }))];
   const lastName = logNameOf({ epoch, baseOffset: logEndOffset });
-  const missing =
-    image.missing?.filter(({ baseOffset }) => baseOffset < logEndOffset).map((one) => ({ ...one, bytes: 0 })) ?? [];
   const files = [
     { path: `${folder}/${lastName}`, bytes: concatenate(batches) },
     manifestFile(folder, {
@@ -145,11 +148,15 @@ export async function writeLog(
       highWatermark: logEndOffset,
       leaderEpoch: epoch,
       logStartOffset,
-      sealedSizes: new Map([...segments, ...missing].map((segment) => [logNameOf(segment), segment.bytes])),
+      sealedSizes: new Map(listed.map((segment) => [logNameOf(segment), segment.bytes])),
       damaged: segments.filter(({ isDamaged }) => isDamaged).map(logNameOf),
       lost: image.beyondRepair?.length ? image.beyondRepair : undefined,
       givenUp,
     }),
+    ...missingAborts.map(({ epoch, baseOffset, aborted }) => ({
+      path: `${folder}/${segmentFileName(segmentStem(epoch, baseOffset), "txnindex")}`,
+      bytes: AbortedTransactions.of(aborted).encode(),
+    })),
     ...cleaner ? [cleanerCheckpointFile(folder, cleaner)] : [],
   ];
   await settleAll(files.map((file) => writeSynced(disk, file.path, file)));

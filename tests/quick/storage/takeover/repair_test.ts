@@ -225,7 +225,7 @@ storageTest("The return of a segment leaves a transaction decided whose marker w
   await log.relinquish();
 });
 
-storageTest("A copy of a log lacks its missing segment too, and guesses no outcome", async (bench) => {
+storageTest("A copy of a log lacks its missing segment too, and knows what was aborted there", async (bench) => {
   await (await write(await bench.takeOver(1), [transactional(5)])).abandon();
   await (await write(await bench.takeOver(2), [endMarker(7, "abort")], [batchOf(1)])).relinquish();
   appendFileSync(bench.path(logFileName(1, 0)), batchOf(1, { baseOffset: 5, leaderEpoch: 1 }));
@@ -239,6 +239,7 @@ storageTest("A copy of a log lacks its missing segment too, and guesses no outco
   }
   await log.relinquish();
   const copy = await new Bench(folder.path).takeOver(9);
-  assert.deepEqual([copy.lostOffsets, copy.undecidedOffsets], [[range(5, 6)], [range(0, 6)]]);
+  const { abortedTransactions } = await read(copy, { limit: "lastStableOffset" });
+  assert.deepEqual([copy.lostOffsets, abortedTransactions], [[range(5, 6)], [{ producerId: 7, firstOffset: 0 }]]);
   await copy.relinquish();
 });
