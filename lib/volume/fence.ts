@@ -259,7 +259,7 @@ export class Fence implements AsyncDisposable {
     return this.write([path], (temporary) => copyInto(this.#disk, source, temporary, range));
   }
 
-  /** Gives the file `from` the further name `path`; a copy on a volume without hard links. Durable after {@link sync}. */
+  /** Hard-links `from` as `path`, or copies it on a volume without hard links. Durable after {@link sync}. */
   link(from: string, path: string): Promise<void> {
     return this.write([path], (temporary) => linkOrCopy(this.#disk, from, temporary));
   }
@@ -344,8 +344,9 @@ export class Fence implements AsyncDisposable {
   }
 
   /**
-   * Makes the folder's names durable, and visible to other machines. A partition's leader skips the latter by default: a
-   * failover syncs thousands of folders, and the next leader sees all names anyway, because its fence changes the folder.
+   * Makes the folder's names durable, and visible to other machines. A partition's leader skips the latter by default:
+   * a failover syncs thousands of folders, and the next leader sees all names anyway, because its fence changes the
+   * folder.
    */
   sync({ skipsVisibility = this.#role === LEADER_ROLE }: SyncHints = {}): Promise<void> {
     return this.#own.explaining(this.#disk.syncFolder(this.folder, { skipsVisibility }));

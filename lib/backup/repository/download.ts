@@ -1,13 +1,19 @@
 /** Writes the folders of a backup to a volume. Every function is durable when it resolves, and throws `DiskError`. */
 
 import { mapLimited } from "../../base/async/map_limited.ts";
-import { intersection, type OffsetRange } from "../../base/offset_range.ts";
-import { segmentFileName, stemOfFile } from "../../partition_state.ts";
-import { type BoundedSegment, boundedSegments, type LogImage } from "../../storage/image/log_image.ts";
+import { contains, intersection, type OffsetRange } from "../../base/offset_range.ts";
+import { segmentFileName, type SegmentName, stemOfFile } from "../../partition_state.ts";
+import {
+  type BoundedSegment,
+  boundedSegments,
+  type LogImage,
+  type MissingSegment,
+  type SegmentImage,
+} from "../../storage/image/log_image.ts";
 import { concatenated, lengthOf, readExtent } from "../../storage/remote/extent.ts";
 import { ignoreLost } from "../../storage/remote/object_store.ts";
 import { isStubName } from "../../storage/remote/stub.ts";
-import { AbortedTransactions } from "../../storage/segment/aborted_transactions.ts";
+import { type AbortedTransaction, AbortedTransactions } from "../../storage/segment/aborted_transactions.ts";
 import { salvage } from "../../storage/segment/salvage.ts";
 import { writeSynced } from "../../volume/disk/atomic_replace.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
@@ -56,12 +62,23 @@ export async function downloadLog(target: Target, log: StoredLog, selection: Log
   const { disk, repository, repository: { mirror }, folder } = target;
   const { holes, startOffset } = selection;
   const salvagedBytes = new Map<string, number>();
-  const segments = boundedSegments(log.image).filter(({ endOffset }) => endOffset > startOffset);
+  const logStartOffset = gapInFront(log.image)[0]?.endOffset ?? log.image.logStartOffset;
+  const isInHole = ({ baseOffset }: SegmentName) => holes.some((hole) => contains(hole, baseOffset));
+  // A segment that was missing on the volume is given up like a damaged segment without an intact batch.
+  const givenUp = log.image.missing?.filter((one) => one.baseOffset >= logStartOffset && isInHole(one)) ?? [];
+  const all = [...log.image.segments, ...givenUp.map(emptySegment)]
+    .sort((a, b) => a.baseOffset - b.baseOffset || a.epoch - b.epoch);
+  const segments = boundedSegments({ ...log.image, segments: all }).filter(({ endOffset }) => endOffset > startOffset);
   const byStem = new Map(segments.map((segment) => [segment.stem, segment]));
   for (const segment of segments) {
     const range = { firstOffset: segment.baseOffset, endOffset: segment.endOffset };
-    if (intersection(holes, range).length > 0) {
-      salvagedBytes.set(segment.stem, await downloadRemains(target, log, segment));
+    if (intersection(holes, range).length === 0) continue;
+    const missing = givenUp.find(({ baseOffset }) => baseOffset === segment.baseOffset);
+    const aborted = missing?.aborted ?? await downloadAborted(repository, log, segment);
+    salvagedBytes.set(segment.stem, await downloadRemains(target, log, { segment, aborted }));
+    if (missing?.aborted.length) {
+      const path = `${folder}/${segmentFileName(segment.stem, "txnindex")}`;
+      await writeSynced(disk, path, { path, bytes: AbortedTransactions.of(aborted).encode() });
     }
   }
   await mapLimited([...log.files.values()], REQUESTS_AT_ONCE, async (node) => {
@@ -80,20 +97,34 @@ export async function downloadLog(target: Target, log: StoredLog, selection: Log
   });
   return {
     ...log.image,
-    logStartOffset: gapInFront(log.image)[0]?.endOffset ?? log.image.logStartOffset,
+    logStartOffset,
+    missing: log.image.missing?.filter((one) => !givenUp.includes(one)),
     segments: segments.map((one) =>
       salvagedBytes.has(one.stem) ? { ...one, bytes: salvagedBytes.get(one.stem)!, isDamaged: false } : one
     ),
   };
 }
 
+function emptySegment({ epoch, baseOffset, aborted }: MissingSegment): SegmentImage {
+  const mayHaveAborted = aborted.length > 0;
+  return { epoch, baseOffset, bytes: 0, isGrowing: false, isDamaged: true, mayHaveAborted, files: [] };
+}
+
+/** Resolves to the entries of a segment's transaction index; to none if the index is lost. */
+async function downloadAborted(repository: Repository, { files }: StoredLog, { stem }: BoundedSegment) {
+  const node = files.get(segmentFileName(stem, "txnindex"));
+  const bytes = node && await repository.content(node).catch(ignoreLost);
+  return (bytes && AbortedTransactions.decode(bytes))?.entries() ?? [];
+}
+
 /** Downloads the intact batches of a damaged segment into a .log file, and resolves to the size of that file. */
-async function downloadRemains({ disk, repository, folder }: Target, { files }: StoredLog, segment: BoundedSegment) {
+async function downloadRemains(
+  { disk, repository, folder }: Target,
+  { files }: StoredLog,
+  { segment, aborted }: { readonly segment: BoundedSegment; readonly aborted: readonly AbortedTransaction[] },
+) {
   const stubNode = files.get(segmentFileName(segment.stem, "remote"));
-  const abortedNode = files.get(segmentFileName(segment.stem, "txnindex"));
   const extents = (stubNode && await repository.stub(stubNode).catch(ignoreLost))?.extents ?? [];
-  const abortedBytes = abortedNode && await repository.content(abortedNode).catch(ignoreLost);
-  const aborted = (abortedBytes && AbortedTransactions.decode(abortedBytes))?.entries() ?? [];
   const source = concatenated(
     extents,
     async (extent) => await readExtent(repository.store, extent).catch(ignoreLost) ?? new Uint8Array(extent.length),

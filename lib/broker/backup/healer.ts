@@ -63,7 +63,8 @@ export class Healer {
     const asked = (await file.read()).value?.offsets;
     if (asked === undefined) return;
     await this.#giveUp(partition, asked.flatMap((range) => intersection(partition.damage.lost, range)));
-    // After a change of the files, the next leader gives up what is still lost. After an error, this leader tries again.
+    // After a change of the files, the next leader gives up what is still lost. After an error, this leader tries
+    // again.
     if (partition.servingLog !== null && !this.#retries.has(partition)) await disk.remove(file.path);
   }
 
@@ -80,7 +81,9 @@ export class Healer {
     await partition.unlessHung(this.#healing.run(partition.folder, () => this.#attempt(partition, givenUp)));
   }
 
-  /** Gives up all that a partition lacks, and the files that keep it from opening, for `backup run --accept-data-loss`. */
+  /**
+   * Gives up all that a partition lacks, and the files that keep it from opening, for `backup run --accept-data-loss`.
+   */
   async acceptLosses(partition: Partition): Promise<void> {
     const { disk, clock, partitions } = this.options;
     await this.heal(partition, []);

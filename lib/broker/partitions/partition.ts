@@ -20,11 +20,11 @@ import type { CheckpointScheduler } from "../../storage/checkpoint_scheduler.ts"
 import type { CommitBarrier } from "../../storage/commit_barrier.ts";
 import type { HealingOptions } from "../../storage/image/healing.ts";
 import type { LogConfig } from "../../storage/log/log_config.ts";
-import type { LogBackup } from "../../storage/segment/log_damage.ts";
 import type { StallReason } from "../../storage/log/log_state.ts";
 import type { WalAccess } from "../../storage/log/log_wal.ts";
 import type { FolderResources } from "../../storage/log/resources.ts";
 import { PartitionLog } from "../../storage/partition_log.ts";
+import type { LogBackup } from "../../storage/segment/log_damage.ts";
 import type { Handover } from "../../storage/takeover/found_log.ts";
 import { closedSize } from "../../storage/unopened_log.ts";
 import { folderOf } from "../../volume/disk/atomic_replace.ts";

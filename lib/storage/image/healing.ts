@@ -1,9 +1,9 @@
 /**
  * Finds out which offsets of the suspect segments are lost, and heals them from the latest backup, if there is one.
  *
- * The repair is always the same: from the first damage on, the backup's segments are restored under their original names,
- * and the records written since the backup are appended to the last of them. That also undoes any compaction since the
- * backup. Without a backup, a segment is rewritten without the offsets that a person has given up.
+ * The repair is always the same: from the first damage on, the backup's segments are restored under their original
+ * names, and the records written since the backup are appended to the last of them. That also undoes any compaction
+ * since the backup. Without a backup, a segment is rewritten without the offsets that a person has given up.
  *
  * The log serves while the new files are written, and refuses clients during these steps, each durable before the next:
  *
@@ -358,7 +358,9 @@ class Healing {
     this.#remaining.push(...remaining);
   }
 
-  /** Records the gaps of a region. If lost offsets can be read again, a takeover has to rebuild what derives from them. */
+  /**
+   * Records the gaps of a region. If lost offsets can be read again, a takeover has to rebuild what derives from them.
+   */
   #noteGaps({ segment, readError, ...region }: Region, gaps: readonly OffsetRange[]): void {
     const { damage, logStartOffset } = this.#state;
     const readable = difference(rangesFrom([region], logStartOffset), gaps);

@@ -33,6 +33,11 @@ export interface SegmentImage extends SegmentName {
   readonly sparseIndex?: string | undefined;
 }
 
+/** A segment that has no file. It still ends the segment before it; see `takeover/listed_segments.ts`. */
+export interface MissingSegment extends SegmentName {
+  readonly aborted: readonly AbortedTransaction[];
+}
+
 export interface LogImage {
   /** The leader epoch. No segment has a higher one. */
   readonly epoch: number;
@@ -46,8 +51,7 @@ export interface LogImage {
   readonly cleaner: CleanerCheckpoint | null;
   /** The offsets that the leader has found neither on the volume nor in the backup. */
   readonly beyondRepair?: readonly OffsetRange[] | undefined;
-  /** The segments that have no file. Each still ends the segment before it; see `takeover/listed_segments.ts`. */
-  readonly missing?: readonly (SegmentName & { readonly aborted: readonly AbortedTransaction[] })[] | undefined;
+  readonly missing?: readonly MissingSegment[] | undefined;
   readonly givenUp?: readonly OffsetRange[] | undefined;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Loads the aborted transactions of a segment. Its `.txnindex` is trusted only if the segment's files are those that the
- * last checkpoint lists: an operator may have put back a copy from an earlier time. Otherwise the log is read.
+ * Loads the aborted transactions of a segment. Its `.txnindex` is trusted only if the segment's files are those that
+ * the last checkpoint lists: an operator may have put back a copy from an earlier time. Otherwise the log is read.
  */
 
 import type { OffsetRange } from "../../base/offset_range.ts";
@@ -8,8 +8,8 @@ import { baseOffset, isControl, isTransactional, producerId } from "../../protoc
 import { readEndTransactionMarker } from "../../protocol/records/control.ts";
 import { readIfExists } from "../../volume/disk/atomic_replace.ts";
 import { DiskError, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
-import type { LogDamage } from "./log_damage.ts";
 import { AbortedTransactions } from "./aborted_transactions.ts";
+import type { LogDamage } from "./log_damage.ts";
 import { checkRecords, pastBadSectors } from "./record_check.ts";
 import type { Segment } from "./segment.ts";
 

@@ -16,7 +16,9 @@ export interface RecordCheck {
   readonly endPosition: number;
 }
 
-/** Without `onCorrected`, a batch whose base offset is corrupt counts as a gap, although a read corrects that offset. */
+/**
+ * Without `onCorrected`, a batch whose base offset is corrupt counts as a gap, although a read corrects that offset.
+ */
 export interface CheckedRange extends Omit<ScanRange, "verify"> {
   /** Called for each gap, before the batch that follows it is visited. */
   onGap?(gap: OffsetRange): void;

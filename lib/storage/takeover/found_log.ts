@@ -22,11 +22,11 @@ import { DiskError, type FileHandle, ignoreGone, type ReadOnlyDisk } from "../..
 import type { Content } from "../../volume/disk/json_file.ts";
 import { type Fence, FencedError } from "../../volume/fence.ts";
 import type { LogConfig } from "../log/log_config.ts";
-import { type DamageOptions, LogDamage } from "../segment/log_damage.ts";
 import type { StorageLogger } from "../log/log_state.ts";
 import type { StorageResources } from "../log/resources.ts";
 import { stubFile } from "../remote/stub.ts";
 import { AbortedTransactions } from "../segment/aborted_transactions.ts";
+import { type DamageOptions, LogDamage } from "../segment/log_damage.ts";
 import { isBadSector } from "../segment/record_check.ts";
 import { Segment } from "../segment/segment.ts";
 import { SegmentFile } from "../segment/segment_file.ts";
@@ -74,7 +74,9 @@ interface FoundFolder extends PartitionFolder {
   readonly syncedOffset: number;
   /** The offsets of this log that the latest backup has. */
   readonly backedUp: OffsetRange | undefined;
-  /** The .log files that should exist. Empty if an earlier version may have compacted the log since they were listed. */
+  /**
+   * The .log files that should exist. Empty if an earlier version may have compacted the log since they were listed.
+   */
   readonly listed: SegmentSizes;
   /** Whether the checkpoint lists segments that have been lost or merged, or cannot be relied on for that. */
   readonly isListOutdated: boolean;

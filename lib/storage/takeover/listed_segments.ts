@@ -1,7 +1,7 @@
 /**
- * Which segments a log should have. The checkpoint lists those up to its own, and the manifest those that takeovers have
- * begun since. A listed segment without a file stays in the log as an empty one. So it still ends the segment before it,
- * in which a deposed leader may have written to the same offsets, and it keeps its `.txnindex`.
+ * Which segments a log should have. The checkpoint lists those up to its own, and the manifest those that takeovers
+ * have begun since. A listed segment without a file stays in the log as an empty one. So it still ends the segment
+ * before it, in which a deposed leader may have written to the same offsets, and it keeps its `.txnindex`.
  */
 
 import { partitionPoint } from "../../base/partition_point.ts";

@@ -63,7 +63,8 @@ export async function rewriteSegment(
 
 /**
  * Handles the failure of work that cannot go on without a segment's file. If the file cannot be read, records that for
- * `kaas repair`. If a person has given the file up, sets it aside, so that the next attempt finds it missing. @throws {DiskError}
+ * `kaas repair`. If a person has given the file up, sets it aside, so that the next attempt finds it missing.
+ * @throws {DiskError}
  */
 export async function noteUnreadable(leader: Leader, error: unknown): Promise<void> {
   if (!isBadSector(error) || !["open", "read", "read file", "size"].includes(error.operation)) return;

@@ -88,7 +88,8 @@ function extentFound(found: FoundLog): Extent {
   const noteMissing = (firstOffset: number, endOffset: number) => {
     if (firstOffset < endOffset) missing.push({ firstOffset, endOffset });
   };
-  // Other programs do not record every deletion. In a log of kaas, a lost record of one is better reported than assumed.
+  // Other programs do not record every deletion. In a log of kaas, a lost record of one is better reported than
+  // assumed.
   const isRecorded = hasOwnSideFiles(found) || names.has(BEGUN_NAME) ||
     (manifest !== null && logStartOffset === logEndOffset);
   const deletedOffset = isRecorded ? formerStart : logStartOffset;

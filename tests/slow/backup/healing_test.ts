@@ -165,6 +165,19 @@ backupTest(
 );
 
 backupTest(
+  "restore --accept-data-loss skips the offsets of a segment that was missing during the backup",
+  {},
+  async ({ wire, store, restored }) => {
+    await wire.createTopic("t", small);
+    await write(wire, "t", "abcdefg", VALUE_BYTES);
+    await whileStopped(wire, () => Deno.removeSync(segmentsOf(wire)[1]));
+    await incompleteBackup(wire);
+    const copy = await restored({}, `${store.url} --accept-data-loss`);
+    assert.deepEqual(await valuesOf(copy, "t"), [..."abefg"]);
+  },
+);
+
+backupTest(
   "Fetch of a damaged segment returns KAFKA_STORAGE_ERROR until the object store is available for healing",
   {},
   async ({ wire, store }) => {

@@ -1,4 +1,7 @@
-/** What a repair, or a file that is put back, must not make worse. `tests/slow/storage/simulation/repair/` searches for more. */
+/**
+ * What a repair, or a file that is put back, must not make worse. `tests/slow/storage/simulation/repair/` searches for
+ * more.
+ */
 
 import assert from "node:assert/strict";
 import { appendFileSync, readFileSync, rmSync, writeFileSync } from "node:fs";

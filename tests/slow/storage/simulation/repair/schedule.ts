@@ -17,7 +17,9 @@ import { Producers } from "./producers.ts";
 import { type Flaws, World } from "./world.ts";
 
 const RETENTION_MS = 3_600_000;
-/** An operator restarts, verifies and repairs this often. Each round may uncover damage that the last one has hidden. */
+/**
+ * An operator restarts, verifies and repairs this often. Each round may uncover damage that the last one has hidden.
+ */
 const RECOVERY_ROUNDS = 6;
 
 /** Runs a schedule, and resolves to its trace. @throws {Violation} with the trace as its cause */
@@ -349,7 +351,9 @@ class Schedule {
     this.#filesChanged();
   }
 
-  /** Whether a copy has records that the next leader replaced, and compaction may have removed that leader's file name. */
+  /**
+   * Whether a copy has records that the next leader replaced, and compaction may have removed that leader's file name.
+   */
   #hidesReplacedRecords(name: string, copy: Uint8Array): boolean {
     const { model, files } = this.world;
     const ids = this.#hasCompacted && name.endsWith(".log") ? intactBatches(copy).flatMap(({ ids }) => ids) : [];
@@ -396,7 +400,8 @@ class Schedule {
     if (!this.#harmedIn.has(name)) this.#harmedIn.set(name, Math.max(...this.#epochs.keys()));
     const isWritten = epoch === this.world.epoch && this.world.broker !== null;
     if (this.#isTail(name) && (changesContent || isWritten)) this.#isReversible = false;
-    // An interrupted takeover has not recorded its segment, so kaas cannot know that file for the crashed leader's last.
+    // An interrupted takeover has not recorded its segment, so kaas cannot know that file for the crashed leader's
+    // last.
     if (!this.#epochs.has(epoch) || this.#hasLostWal) this.#isReversible = false;
     if (isWritten && this.world.files.logs().every((log) => log.name <= name)) this.#isReversible = false;
   }
@@ -413,7 +418,9 @@ class Schedule {
     this.#judgeTails();
   }
 
-  /** Whether a harmed file has the last records of a leader that did not stop cleanly, and no successor saw it whole. */
+  /**
+   * Whether a harmed file has the last records of a leader that did not stop cleanly, and no successor saw it whole.
+   */
   #isTail(name: string): boolean {
     const { epoch, baseOffset } = parseSegmentFileName(name)!;
     if (this.#epochs.get(epoch) || this.#harmedIn.get(name)! > epoch) return false;
