@@ -40,7 +40,7 @@ import { expectedSegments, hasCompleteLists, listedSizes, logNameOf, missingSegm
 import { currentSize, listedPartitionFolder, type PartitionFolder } from "./partition_folder.ts";
 import type { LogEvent } from "./recovery.ts";
 import { scanLog, type ScanOutcome } from "./recovery_scan.ts";
-import { findReturned } from "./returned_records.ts";
+import { findReturned, hasSkipped } from "./returned_records.ts";
 import { type Patch, patchedSize, patchedSource, type WalExamination } from "./wal_examination.ts";
 import { readWalReplay } from "./wal_replay.ts";
 
@@ -164,7 +164,7 @@ export async function readLog(takeover: Takeover, folder: FoundFolder, awaited: 
     const { disk, hasDeposed: hasCrashed } = fence;
     const { returned, hasTransactions } = await findReturned(segments, damage);
     for (const segment of segments.slice(0, -1)) if (segment.listed.isMissing) damage.lose(segment, rangeOf(segment));
-    const hints = hintsAfter(returned, hasTransactions, folder);
+    const hints = hintsAfter(returned, hasTransactions, segments, folder);
     const nowMs = clock.wallMs();
     const log = { segments, damage, syncedOffset };
     const scan = await scanLog({ ...folder, ...hints, ...log, disk, indexIntervalBytes, nowMs });
@@ -199,9 +199,18 @@ function recordedDamage(takeover: Takeover, { checkpoint, state }: FoundFolder, 
  * Returns the side files from which the scan starts. If the producer snapshot was made without records that have
  * returned, and those concern a transaction, only a scan of the whole log finds the state of all transactions.
  */
-function hintsAfter(returned: readonly OffsetRange[], hasTransactions: boolean, { checkpoint, snapshot }: FoundFolder) {
+function hintsAfter(
+  returned: readonly OffsetRange[],
+  hasTransactions: boolean,
+  segments: readonly Segment[],
+  { checkpoint, snapshot }: FoundFolder,
+) {
   if (snapshot === null) return {};
-  const incompleteBelow = snapshot.incompleteBelow ?? checkpoint?.lost?.at(-1)?.endOffset ?? 0;
+  const incompleteBelow = Math.max(
+    snapshot.incompleteBelow ?? checkpoint?.lost?.at(-1)?.endOffset ?? 0,
+    // Nothing proves that the copy of a crashed leader's last segment was complete, even if it has been accepted.
+    segments.findLast(hasSkipped)?.endOffset ?? 0,
+  );
   const undecided = snapshot.undecided?.filter((range) => intersection(returned, range).length === 0);
   const lacksTransactions = hasTransactions && returned[0]?.firstOffset < incompleteBelow;
   const isOutdated = lacksTransactions || undecided?.length !== snapshot.undecided?.length;

@@ -88,6 +88,7 @@ export async function findReturned(segments: readonly Segment[], damage: LogDama
   return { returned: union(returned), hasTransactions };
 }
 
-function hasSkipped({ baseOffset, endOffset }: Segment): boolean {
+/** Whether the log skips offsets after this segment, because the end of its records was unknown. */
+export function hasSkipped({ baseOffset, endOffset }: Segment): boolean {
   return endOffset !== Infinity && endOffset - baseOffset >= SKIPPED_OFFSETS;
 }
