@@ -177,18 +177,19 @@ export async function readLog(takeover: Takeover, folder: FoundFolder, awaited: 
 }
 
 /** Returns the damage that earlier leaders have recorded. */
-function recordedDamage(takeover: Takeover, { checkpoint, state }: FoundFolder, awaited: readonly StillAwaited[]) {
+function recordedDamage(takeover: Takeover, folder: FoundFolder, awaited: readonly StillAwaited[]) {
+  const { checkpoint, snapshot, state } = folder;
   const damage = new LogDamage(takeover);
-  damage.add("lost", checkpoint?.lost ?? []);
+  damage.add("lost", [...checkpoint?.lost ?? [], ...snapshot?.lost ?? []]);
   damage.add("given-up", checkpoint?.givenUp ?? []);
   for (const { baseOffset, isGivenUp } of state.awaitedWals) {
     const { endOffset } = state.live.find((segment) => segment.baseOffset === baseOffset)!;
     if (endOffset === null) continue;
     const range = rangeOf({ baseOffset, endOffset });
-    // Up to version 0.5.0, the checkpoint has no lost offsets.
-    if (checkpoint?.lost === undefined && !damage.has("given-up", { baseOffset, endOffset })) {
-      damage.add("lost", [range]);
-    }
+    // The checkpoint lacks these offsets up to version 0.5.0, or if the takeover that missed them was interrupted.
+    const isRecorded = damage.has("lost", { baseOffset, endOffset }) ||
+      damage.has("given-up", { baseOffset, endOffset });
+    if (!isRecorded) damage.add("lost", [range]);
     const isSettled = !awaited.some((one) => one.baseOffset === baseOffset);
     if (isGivenUp && isSettled) damage.add("given-up", intersection(damage.offsets("lost"), range));
   }

@@ -130,6 +130,18 @@ storageTest("A crashed leader's last segment that is put back with a flaw loses 
   await log.relinquish();
 });
 
+storageTest("A fuller copy of a crashed leader's last segment is not taken for committed records", async (bench) => {
+  await (await write(await bench.takeOver(1), [batchOf(1), transactional(2)])).abandon();
+  const bytes = remove(bench, logFileName(1, 0));
+  await (await write(await bench.takeOver(2), [endMarker(7, "abort")])).relinquish();
+  writeFileSync(bench.path(logFileName(1, 0)), bytes.subarray(0, batchOf(1).length));
+  await (await bench.takeOver(3)).relinquish();
+  writeFileSync(bench.path(logFileName(1, 0)), bytes);
+  const log = await bench.takeOver(4);
+  assert.deepEqual(log.undecidedOffsets.map(({ firstOffset }) => firstOffset), [1]);
+  await log.relinquish();
+});
+
 storageTest("Records that return during read errors are served only after a takeover has read them", async (bench) => {
   await (await write(await bench.takeOver(1), [transactional(3), endMarker(7, "abort")], [batchOf(1)])).relinquish();
   const bytes = remove(bench, logFileName(1, 0));
