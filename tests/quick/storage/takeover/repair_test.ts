@@ -131,14 +131,15 @@ storageTest("A crashed leader's last segment that is put back with a flaw loses 
 });
 
 storageTest("A fuller copy of a crashed leader's last segment is not taken for committed records", async (bench) => {
-  await (await write(await bench.takeOver(1), [batchOf(1), transactional(2)])).abandon();
+  const first = batchOf(1, { producerId: 8, producerEpoch: 0, baseSequence: 0, isTransactional: true });
+  await (await write(await bench.takeOver(1), [first, transactional(2)])).abandon();
   const bytes = remove(bench, logFileName(1, 0));
-  await (await write(await bench.takeOver(2), [endMarker(7, "abort")])).relinquish();
-  writeFileSync(bench.path(logFileName(1, 0)), bytes.subarray(0, batchOf(1).length));
+  await (await write(await bench.takeOver(2), [endMarker(7, "abort"), endMarker(8, "commit")])).relinquish();
+  writeFileSync(bench.path(logFileName(1, 0)), bytes.subarray(0, first.length));
   await (await bench.takeOver(3)).relinquish();
   writeFileSync(bench.path(logFileName(1, 0)), bytes);
   const log = await bench.takeOver(4);
-  assert.deepEqual(log.undecidedOffsets.map(({ firstOffset }) => firstOffset), [1]);
+  assert.equal(await errorAt(log, 1), ErrorCode.CORRUPT_MESSAGE);
   await log.relinquish();
 });
 
@@ -210,6 +211,22 @@ storageTest("A .txnindex from an earlier time is rebuilt", async (bench) => {
   const next = await bench.takeOver(2);
   assert.equal((await read(next, { limit: "lastStableOffset" })).abortedTransactions.length, 2);
   await next.relinquish();
+});
+
+storageTest("Records are not served as committed if the rebuild of their .txnindex cannot read them", async (bench) => {
+  await (await write(await bench.takeOver(1), [transactional(1), batchOf(1)], [endMarker(7, "abort")], []))
+    .relinquish();
+  damage(bench.path(logFileName(1, 0)), transactional(1).length + batchOf(1).length - 1);
+  remove(bench, `${segmentStem(1, 2)}.txnindex`);
+  const log = await bench.takeOver(2, {}, healing);
+  await heal(log);
+  const failingRead = failing("read", /-0+\.log$/);
+  bench.hooked.hook = (_, path) => {
+    if (path.endsWith(".txnindex")) bench.hooked.hook = failingRead;
+  };
+  assert.notEqual(await errorAt(log, 0), ErrorCode.NONE);
+  bench.hooked.hook = () => {};
+  await log.abandon();
 });
 
 storageTest("Compaction keeps the end of a segment after which offsets were skipped", async (bench) => {
