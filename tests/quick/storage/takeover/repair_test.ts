@@ -4,7 +4,7 @@
  */
 
 import assert from "node:assert/strict";
-import { appendFileSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { appendFileSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
 import type { OffsetRange } from "../../../../lib/base/offset_range.ts";
 import { unreadableFiles } from "../../../../lib/broker/partitions/lost_records.ts";
@@ -12,6 +12,7 @@ import { logFileName, segmentStem } from "../../../../lib/partition_state.ts";
 import { inlineCleaner } from "../../../../lib/storage/compaction/cleaning_task.ts";
 import { linkingFrom, writeLog } from "../../../../lib/storage/image/log_image.ts";
 import type { PartitionLog } from "../../../../lib/storage/partition_log.ts";
+import { AbortedTransactions } from "../../../../lib/storage/segment/aborted_transactions.ts";
 import { temporaryFolder } from "../../../support/volumes/temporary_folder.ts";
 import {
   batchOf,
@@ -216,10 +217,10 @@ storageTest("A .txnindex from an earlier time is rebuilt", async (bench) => {
 storageTest("Records are not served as committed if the rebuild of their .txnindex cannot read them", async (bench) => {
   await (await write(await bench.takeOver(1), [transactional(1), batchOf(1)], [endMarker(7, "abort")], []))
     .relinquish();
-  damage(bench.path(logFileName(1, 0)), transactional(1).length + batchOf(1).length - 1);
+  truncateSync(bench.path(logFileName(1, 0)), transactional(1).length);
   remove(bench, `${segmentStem(1, 2)}.txnindex`);
   const log = await bench.takeOver(2, {}, healing);
-  await heal(log);
+  assert.notEqual(await errorAt(log, 1), ErrorCode.NONE);
   const failingRead = failing("read", /-0+\.log$/);
   bench.hooked.hook = (_, path) => {
     if (path.endsWith(".txnindex")) bench.hooked.hook = failingRead;
@@ -227,6 +228,17 @@ storageTest("Records are not served as committed if the rebuild of their .txnind
   assert.notEqual(await errorAt(log, 0), ErrorCode.NONE);
   bench.hooked.hook = () => {};
   await log.abandon();
+});
+
+Deno.test("Indexes of aborted transactions whose offsets have the same sum differ in their checksums", () => {
+  const entry = (firstOffset: number, lastOffset: number) => ({
+    producerId: 7,
+    firstOffset,
+    lastOffset,
+    lastStableOffset: 0,
+  });
+  const whole = AbortedTransactions.of([entry(1, 9), entry(0, 13)]);
+  assert.notEqual(whole.checksum(), AbortedTransactions.of([entry(10, 13)]).checksum());
 });
 
 storageTest("Compaction keeps the end of a segment after which offsets were skipped", async (bench) => {
