@@ -52,7 +52,7 @@ export async function loadAborted(source: AbortedSource, segment: Segment): Prom
   const isComplete = found.aborted.checksum() === listed.abortedChecksum && !segment.mayBeOtherVersion;
   const hasGaps = Math.min(damage.next("lost", 0), damage.next("given-up", 0)) < segment.endOffset;
   if (!isComplete && (hasGaps || found.undecided.length > 0)) {
-    producers.noteIncomplete(segment.endOffset, found.undecided);
+    producers.noteIncomplete(Math.min(segment.endOffset, replayedFrom), found.undecided);
   }
   segment.aborted = found.aborted;
   segment.abortedChanged = found.aborted.checksum() !== checksum;
