@@ -5,10 +5,19 @@ import { offsetsText } from "../base/offset_range.ts";
 import type { DataFolders } from "../cluster/topics/data_folders.ts";
 import { deletedFolderName } from "../cluster/topics/deleted_topics.ts";
 import { idFile, tombstoneOf } from "../cluster/topics/topic_store.ts";
-import { type AwaitedWal, awaitedWalName, parseUnreadable, pendingWalPointers } from "../partition_state.ts";
+import {
+  type AwaitedWal,
+  awaitedWalName,
+  parseUnreadable,
+  type PartitionState,
+  pendingWalPointers,
+} from "../partition_state.ts";
 import { isBadSector } from "../storage/segment/record_check.ts";
 import { givenUpFile } from "../storage/side_files/given_up.ts";
-import { listedPartitionFolder } from "../storage/takeover/partition_folder.ts";
+import { readManifest } from "../storage/side_files/manifest.ts";
+import { readCheckpoint } from "../storage/side_files/recovery_checkpoint.ts";
+import { listedSegments, stateWithListedEnds } from "../storage/takeover/listed_segments.ts";
+import { listedPartitionFolder, type PartitionFolder } from "../storage/takeover/partition_folder.ts";
 import { examineAwaited, examinePending, type WalLoss } from "../storage/takeover/wal_examination.ts";
 import { allFilesOf, readSet, readWalFolder, setsOf } from "../storage/wal/wal_files.ts";
 import { WalReader } from "../storage/wal/wal_reader.ts";
@@ -40,7 +49,11 @@ export async function findWalDamage(disk: Disk, folders: DataFolders): Promise<D
     const note = (loss: WalLoss | null) => loss && losses.push({ ...loss, partition, folder });
     try {
       for (const awaited of state.awaitedWals) {
-        const { mended, loss } = await examineAwaited(examiner, state, awaited);
+        const { mended, loss } = await examineAwaited(
+          examiner,
+          await stateForLeader(disk, folder, { state, names }),
+          awaited,
+        );
         if (mended !== null || (awaited.isGivenUp && loss !== null)) waiting.push(folder);
         else note(loss);
       }
@@ -64,6 +77,15 @@ export async function findWalDamage(disk: Disk, folders: DataFolders): Promise<D
   }
   for (const dataFolder of folders.paths) damages.push(...await vanishedTopics(disk, folders.home, dataFolder));
   return damages;
+}
+
+/** Returns the segments as a takeover sees them. @throws {DiskError} */
+async function stateForLeader(disk: Disk, folder: string, found: PartitionFolder): Promise<PartitionState> {
+  const manifest = (await readManifest(disk, folder)).value ?? null;
+  const checkpoint = (await readCheckpoint(disk, folder)).value ?? null;
+  const source = { folder, openUnchecked: (path: string) => disk.open(path, "read") };
+  const { expected } = await listedSegments(source, found, { manifest, checkpoint });
+  return stateWithListedEnds(found, expected);
 }
 
 function isAwaited(pointer: WalLoss["pointer"]): pointer is AwaitedWal {

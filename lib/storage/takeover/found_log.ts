@@ -36,7 +36,7 @@ import { type ProducerSnapshot, readSnapshot } from "../side_files/producer_snap
 import { readCheckpoint, type RecoveryCheckpoint, type SegmentSizes } from "../side_files/recovery_checkpoint.ts";
 import type { StillAwaited } from "./awaited_wals.ts";
 import type { StepObserver } from "./handover_steps.ts";
-import { expectedSegments, hasCompleteLists, listedSizes, logNameOf, missingSegments } from "./listed_segments.ts";
+import { listedSegments, logNameOf } from "./listed_segments.ts";
 import { currentSize, listedPartitionFolder, type PartitionFolder } from "./partition_folder.ts";
 import type { LogEvent } from "./recovery.ts";
 import { scanLog, type ScanOutcome } from "./recovery_scan.ts";
@@ -239,15 +239,7 @@ export async function readFolder({ fence, leaderEpoch, handover, backup }: Takeo
   const recorded = isOwn(checkpoint) ? [checkpoint!.highWatermark, manifest?.highWatermark ?? 0] : [];
   const backedUp = backup && await backup.offsets();
   const syncedOffset = Math.max(handover?.syncedOffset ?? 0, backedUp?.endOffset ?? 0, ...recorded);
-  const isListReliable = !names.has(CLEANER_CHECKPOINT_NAME) || hasCompleteLists(manifest);
-  const listed = isListReliable ? listedSizes(checkpoint, manifest) : new Map<string, number>();
-  const missingNames = missingSegments(
-    { state, names },
-    listed,
-    manifest?.logStartOffset ?? checkpoint?.logStartOffset ?? 0,
-  );
-  const expected = await expectedSegments(fence, { state, names }, missingNames);
-  const segments = { state, names, listed, expected, isListOutdated: !isListReliable || missingNames.length > 0 };
+  const segments = { state, names, ...await listedSegments(fence, { state, names }, { manifest, checkpoint }) };
   return { ...segments, manifest, checkpoint, snapshot, cleaner, syncedOffset, backedUp, events };
 }
 
@@ -304,10 +296,12 @@ function segmentOf(
     extent,
     (path) => new SegmentFile(files, resources.handles, path, mode),
   );
-  const isCompacted = name.baseOffset < (cleaner?.cleanedUpTo ?? 0);
+  const isCompacted = name.baseOffset < (cleaner?.cleanedUpTo ?? 0) || listed.get(logName) === MERGED_BYTES;
   const [oldestListed = logName] = listed.keys();
   // Compaction has merged a segment that is not listed, so any file of that name is from before that pass.
-  const unlistedBytes = isCompacted && checkpoint?.sealedSizes !== undefined && logName > oldestListed ? 1 : 0;
+  const unlistedBytes = isCompacted && checkpoint?.sealedSizes !== undefined && logName > oldestListed
+    ? MERGED_BYTES
+    : 0;
   const abortedChecksum = abortedChecksumOf(segment, folder);
   segment.listed = { bytes: listed.get(logName) ?? unlistedBytes, abortedChecksum, isCompacted, isMissing };
   if (name.isRemote) segment.stub = UNREAD_STUB;
@@ -335,8 +329,11 @@ function abortedChecksumOf({ baseOffset, endOffset, abortedPath }: Segment, { sn
   return checksums.includes(null) ? undefined : checksums.reduce((sum: number, one) => (sum + one!) >>> 0, 0);
 }
 
-/** No `.txnindex` has this checksum. */
-const NO_CHECKSUM = 2 ** 32;
+/** The listed size of a segment that compaction has merged into another. No .log file has this size. */
+const MERGED_BYTES = 1;
+
+/** Stands for a `.txnindex` that is known to be wrong. */
+const NO_CHECKSUM = 1;
 
 /** A placeholder that marks a segment as remote until its `.remote` file has been read. */
 const UNREAD_STUB = { url: "", modifiedMs: 0 };

@@ -9,6 +9,7 @@ import {
   CLEANER_CHECKPOINT_NAME,
   logFileName,
   parseSegmentFileName,
+  type PartitionState,
   partitionStateOf,
   segmentFileName,
   type SegmentState,
@@ -24,8 +25,34 @@ import type { Manifest } from "../side_files/manifest.ts";
 import type { RecoveryCheckpoint, SegmentSizes } from "../side_files/recovery_checkpoint.ts";
 import type { PartitionFolder } from "./partition_folder.ts";
 
+type SegmentSource = Pick<Fence, "folder" | "openUnchecked">;
+
+/**
+ * Returns the .log files that should exist, and the live segments, including those without a file.
+ * @throws {DiskError}
+ */
+export async function listedSegments(
+  source: SegmentSource,
+  folder: PartitionFolder,
+  { manifest, checkpoint }: { readonly manifest: Manifest | null; readonly checkpoint: RecoveryCheckpoint | null },
+) {
+  const isListReliable = !folder.names.has(CLEANER_CHECKPOINT_NAME) || hasCompleteLists(manifest);
+  const listed = isListReliable ? listedSizes(checkpoint, manifest) : new Map<string, number>();
+  const missingNames = missingSegments(folder, listed, manifest?.logStartOffset ?? checkpoint?.logStartOffset ?? 0);
+  const expected = await expectedSegments(source, folder, missingNames);
+  return { listed, expected, isListOutdated: !isListReliable || missingNames.length > 0 };
+}
+
+/** Returns the folder's state, in which a missing segment ends the segment before it, but is not live itself. */
+export function stateWithListedEnds(
+  { state, names }: PartitionFolder,
+  expected: readonly SegmentState[],
+): PartitionState {
+  return { ...state, live: expected.filter((segment) => names.has(logNameOf(segment))) };
+}
+
 /** Whether the last leader kept the lists complete. Up to 0.6.0, a leader compacts without a new checkpoint. */
-export function hasCompleteLists(manifest: Manifest | null): boolean {
+function hasCompleteLists(manifest: Manifest | null): boolean {
   return manifest !== null && parseSegmentFileName(manifest.segments?.at(-1) ?? "")?.epoch === manifest.epoch;
 }
 
@@ -59,8 +86,8 @@ export function missingSegments(
 }
 
 /** Returns the live segments, with the missing ones unless compaction has merged those. @throws {DiskError} */
-export async function expectedSegments(
-  fence: Fence,
+async function expectedSegments(
+  fence: SegmentSource,
   { state, names }: PartitionFolder,
   missingNames: readonly string[],
 ): Promise<readonly SegmentState[]> {
@@ -84,7 +111,7 @@ export function logNameOf({ stem }: SegmentState): string {
 }
 
 /** Returns the base offset of the last batch that compaction has moved from `following` into `segment`, or −1. */
-async function lastMergedOffset(fence: Fence, segment: SegmentState, following: readonly SegmentState[]) {
+async function lastMergedOffset(fence: SegmentSource, segment: SegmentState, following: readonly SegmentState[]) {
   const file = await fence.openUnchecked(`${fence.folder}/${logNameOf(segment)}`, "read");
   try {
     let mergedOffset = -1;
