@@ -5,6 +5,7 @@ import { cpSync } from "node:fs";
 import type { ListedBackup } from "../../../lib/backup/backup_state.ts";
 import { retainedBackups } from "../../../lib/backup/good_copy.ts";
 import { OBJECT_BYTES } from "../../../lib/backup/repository/object_writer.ts";
+import { PROMOTIONS } from "../../../lib/backup/repository/promotions.ts";
 import { ErrorCode } from "../../../lib/base/errors.ts";
 import { damage } from "../../quick/storage/support.ts";
 import { backupTest, eagerGc, OBJECT, onRequest } from "../../support/backup/backup_case.ts";
@@ -30,9 +31,11 @@ backupTest("A backup uploads only new data, and a restored cluster downloads onl
   await write(wire, "t", "abcdefghijklmnopqrst", 1e6);
   const first = await admin("backup run", wire);
   assert.ok(first.uploadedBytes > 20e6);
-  const before = pathsIn(store.path, /./);
+  // The cluster writes its heartbeat into the repository on a timer, whether or not a backup runs.
+  const objects = () => pathsIn(store.path, /./).filter((path) => !path.includes(`/${PROMOTIONS}`));
+  const before = objects();
   assert.deepEqual(await admin("backup run", wire), { ...first, uploadedBytes: 0 });
-  assert.deepEqual(pathsIn(store.path, /./), before);
+  assert.deepEqual(objects(), before);
   await wire.restart();
   for (const letter of "uvwxyz") {
     await write(wire, "t", letter);
