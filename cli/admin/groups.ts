@@ -65,6 +65,7 @@ Out-of-range offsets are clamped to the start or end of the log. Without --execu
       )
         .argument("<GROUP>", "id of the group")
         .option("--execute", "write the records (default: dry run)")
+        .option("--trust-copies", "if a record is gone, send the dead letter's own key and value, which may be forged")
         .addHelpText(
           "after",
           "\nEvery consumer of those topics sees the records again. A second run sends only newer dead letters." +

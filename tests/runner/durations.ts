@@ -75,6 +75,7 @@ export const CI_FILES: Readonly<Record<string, number>> = {
   "tests/slow/cluster/quotas_test.ts": 6,
   "tests/slow/cluster/real_sites_test.ts": 40,
   "tests/slow/limits/broker_fuzz_test.ts": 24,
+  "tests/slow/security/own_operations/own_operations_test.ts": 10,
   "tests/slow/upgrade/fixture_test.ts": 61,
 };
 

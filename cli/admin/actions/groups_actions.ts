@@ -176,25 +176,37 @@ export async function deleteOffsets(
 export async function redriveDeadLetters(
   context: CommandContext,
   groupId: string,
-  options: ConnectedOptions & { readonly execute?: true | undefined },
+  options: ConnectedOptions & { readonly execute?: true | undefined; readonly trustCopies?: true | undefined },
 ): Promise<void> {
-  await withCluster(context, options, async (client) => {
-    const isDryRun = options.execute !== true;
-    const report = await redrive(client, groupId, { isDryRun });
-    printResult(context, options, report, ({ deadLetterTopic, sent, skipped }) => {
-      const lines = Object.entries(sent).map(([topic, count]) =>
-        `${counted(count, "record")} ${isDryRun ? "would be sent" : "sent"} back to ${topic}\n`
-      );
-      if (lines.length + skipped === 0) return `${deadLetterTopic} has no new dead letters of group ${groupId}\n`;
-      return lines.join("") + (isDryRun ? "nothing was changed: add --execute to apply\n" : "");
-    });
-    if (report.skipped === 0) return;
-    throw new CommandFailure(
-      `${
-        counted(report.skipped, "dead letter")
-      } cannot be sent back: the record is gone, or the group no longer reads its topic`,
+  const isDryRun = options.execute !== true;
+  const trustsCopies = options.trustCopies === true;
+  const report = await withCluster(context, options, (client) => redrive(client, groupId, { isDryRun, trustsCopies }));
+  const { deadLetterTopic, sent, sentCopies, heldBack, skipped } = report;
+  printResult(context, options, report, () => {
+    const lines = Object.entries(sent).map(([topic, count]) =>
+      `${counted(count, "record")} ${isDryRun ? "would be sent" : "sent"} back to ${topic}\n`
     );
+    if (lines.length + heldBack + skipped === 0) {
+      return `${deadLetterTopic} has no new dead letters of group ${groupId}\n`;
+    }
+    return lines.join("") + (isDryRun ? "nothing was changed: add --execute to apply\n" : "");
   });
+  const risk = `whoever may write to ${deadLetterTopic} can forge a letter's own copy`;
+  if (sentCopies > 0) {
+    context.terminal.err(`Warning: the original of ${counted(sentCopies, "record")} is gone, and ${risk}.\n`);
+  }
+  const problems = [];
+  if (skipped > 0) {
+    const letters = counted(skipped, "dead letter");
+    problems.push(`${letters} cannot be sent back: the record is gone, or the group no longer reads its topic`);
+  }
+  if (heldBack > 0) {
+    const letters = counted(heldBack, "dead letter");
+    problems.push(
+      `the original of ${letters} is gone, aborted or different. --trust-copies sends the copy, but ${risk}`,
+    );
+  }
+  failIfAny(problems);
 }
 
 function failIfAny(errors: readonly string[]): void {

@@ -7,6 +7,7 @@ import { ACCEPT_DATA_LOSS } from "../../../lib/base/advice.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
 import { ErrorCode } from "../../../lib/base/errors.ts";
+import { activeGroupsText } from "../../../lib/broker/backup/snapshots/active_groups.ts";
 import type { CloneReport } from "../../../lib/broker/backup/snapshots/topic_recovery.ts";
 import { BrokerRefusal } from "../../../lib/network/client/broker_refusal.ts";
 import type { CommandContext } from "../../command_context.ts";
@@ -67,6 +68,10 @@ export async function undelete(
     undeleted,
     (one) => `topic ${one.topic} is back with ${counted(one.partitions, "partition")}\n${retentionText(one)}`,
   );
+  if (undeleted.leftGroupCount) {
+    const groups = counted(undeleted.leftGroupCount, "group");
+    context.terminal.err(`${newName} lacks the offsets of ${groups} on which you do not have Read.\n`);
+  }
 }
 
 export async function clone(
@@ -166,7 +171,8 @@ function olderRecordsText({ olderRecordsIn }: CloneReport): string {
 }
 
 function restoreText(report: CloneReport): string {
-  const { topic, topicId, snapshot, partitions, offsets, activeGroups } = report;
+  const { topic, topicId, snapshot, partitions, offsets } = report;
+  const activeGroups = activeGroupsText(report);
   return [
     table(
       ["#PARTITION", "#END BEFORE", "#NEW START", "#NEW END"],
@@ -181,7 +187,7 @@ function restoreText(report: CloneReport): string {
     "A retention limit that would delete the restored records immediately is set to -1, unless you set it with " +
       "--config." +
       "\n",
-    activeGroups.length > 0 && `Stop these groups first: ${activeGroups.map((id) => JSON.stringify(id)).join(", ")}\n`,
+    activeGroups && `Stop these groups first: ${activeGroups}\n`,
     topicId === null ? "Nothing was changed. Add --execute to restore the topic.\n" : `topic ${topic} restored\n`,
   ].filter(Boolean).join("\n");
 }

@@ -27,6 +27,15 @@ import { requireSuccess, runJob } from "./jobs.ts";
 type Order<Request extends AnyMessage> = Omit<InputOf<Request>, "jobId">;
 export type ListedSnapshot = ValueOf<typeof listSnapshotsResponse>["snapshots"][number];
 
+interface UndeleteReport {
+  readonly topic: string;
+  readonly topicId: string;
+  readonly partitions: number;
+  readonly retention: RetentionReport;
+  /** The groups whose offsets did not get the new name, because the caller lacks Read on them. Absent before 0.7.0. */
+  readonly leftGroupCount?: number;
+}
+
 /** Returns the snapshots, oldest first. */
 export async function listSnapshots(client: ClusterClient): Promise<ListedSnapshot[]> {
   return requireSuccess("snapshots", await client.any(listSnapshotsRequest, listSnapshotsResponse, {})).snapshots;
@@ -81,7 +90,7 @@ export async function undeleteTopic(
 ) {
   const options = { subject: `topic ${params.newName}`, onProgress };
   const result = await runJob(client, undeleteTopicRequest, undeleteTopicResponse, params, options);
-  return result as { topic: string; topicId: string; partitions: number; retention: RetentionReport };
+  return result as UndeleteReport;
 }
 
 export async function cloneTopic(

@@ -82,7 +82,8 @@ export function planTopic(spec: TopicSpec, cluster: PlanContext): TopicPlan | Re
 export function nameTaken(name: string, alike: readonly string[]): Refusal | null {
   if (alike.length === 0) return null;
   if (alike.includes(name)) return refuse(ErrorCode.TOPIC_ALREADY_EXISTS, `topic ${name} already exists`);
-  const problem = `topic name ${name} collides with ${alike.join(", ")} ("." and "_" count as the same)`;
+  // Unlike Kafka, kaas does not name the other topic: the caller may have no right to describe it.
+  const problem = `topic name ${name} collides with an existing topic ("." and "_" count as the same)`;
   return refuse(ErrorCode.INVALID_TOPIC_EXCEPTION, problem);
 }
 

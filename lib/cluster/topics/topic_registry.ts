@@ -707,7 +707,7 @@ function folderTaken(name: string, present: readonly string[]): Refusal {
     ? refuse(ErrorCode.TOPIC_ALREADY_EXISTS, `a folder named ${name} exists on the volume, but is not a valid topic`)
     : refuse(
       ErrorCode.INVALID_TOPIC_EXCEPTION,
-      `topic name ${name} collides with ${colliding}: the volume ignores case`,
+      `topic name ${name} collides with an existing topic: the volume ignores case`,
     );
 }
 

@@ -97,32 +97,6 @@ async function fewRights(tab: Tab, broker: Served) {
   for (const name of ["cluster", "topics", "groups", "volume"]) {
     assert.doesNotMatch(JSON.stringify(await broker.call(name, {}, alice)), /salaries|payroll|path|error/);
   }
-  const input = {
-    topic: "salaries",
-    partition: 0,
-    offset: 0,
-    key: null,
-    value: "x",
-    headers: [],
-    group: "payroll",
-    nodeId: 1,
-    release: false,
-    user: "admin",
-    password: "mine",
-    kind: "topic",
-    name: "orders",
-    setting: "retention.ms",
-  };
-  const names = "topic message produce deleteTopic settings alterSetting group deleteGroup users acls setPassword";
-  for (
-    const name
-      of `${names} health quotas forgetBroker deleteRecords snapshots drain cancelDrain rebalance planRebalance`.split(
-        " ",
-      )
-  ) {
-    assert.match((await broker.call(name, input, alice)).body?.error, /authoriz|may not/i, name);
-  }
-  assert.match((await broker.search({ topic: "salaries" }, alice)).error!, /are not authorized/);
 
   const greedy = await Array.fromAsync({ length: 17 }, () => broker.post("search", searchOf({ from: "live" }), alice));
   assert.equal(greedy.at(-1)!.status, 503);

@@ -57,7 +57,7 @@ test("kafka-topics honours --if-exists and --if-not-exists, and rejects collidin
   await topics("--create", "--topic", "a.b");
   await topics("--create", "--topic", "a.b", "--if-not-exists", "--partitions", "7");
   assert.match(await topics("--describe", "--topic", "a.b"), /PartitionCount: 3/);
-  assert.match(await failure("kafka-topics", ["--create", "--topic", "a_b"]), /collides with a\.b/);
+  assert.match(await failure("kafka-topics", ["--create", "--topic", "a_b"]), /collides with an existing topic/);
   await topics("--delete", "--topic", "not-there", "--if-exists");
   await topics("--alter", "--topic", "not-there", "--if-exists", "--partitions", "7");
   assert.match(await failure("kafka-topics", ["--delete", "--topic", "not-there"]), /does not exist/);

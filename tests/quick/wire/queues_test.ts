@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { WireBroker } from "../../support/brokers/wire_broker.ts";
 import { LooseClient } from "../../support/clients/loose_client.ts";
 import { startCommand } from "../../support/clients/record_commands.ts";
+import { succeeds, transactionalAt } from "../../support/clients/wire_transactions.ts";
 import { Queue, Sharer } from "../../support/groups/share_client.ts";
 import { until } from "../../support/processes/broker_process.ts";
 
@@ -36,13 +37,45 @@ Deno.test("kaas commands consume, describe and reset a share group, and resend i
     "forged\n",
   );
   const { code, out, err } = await commandOf(wire)("admin groups redrive q --execute").ended;
-  assert.match(`${code} ${out}${err}`, /^1 2 records sent back to t\n.*2 dead letters cannot/);
+  assert.match(`${code} ${out}${err}`, /^1 1 record sent back to t\n.*2 dead letters cannot.*of 1 dead letter is gone/);
   assert.match(await run("admin groups redrive q --execute"), /no new dead letters/);
+  const trusting = await commandOf(wire)("admin groups redrive q --execute --trust-copies").ended;
+  assert.match(`${trusting.code} ${trusting.out}${trusting.err}`, /^0 1 record sent back to t\nWarning: .*forge/);
+  assert.match(await run("admin groups redrive q --execute --trust-copies"), /no new dead letters/);
   assert.equal(await run("consume t --share-group q -f %v:%h,"), "e:h=1,d:h=1,c:,");
   await run("admin groups reset-offsets q --all-topics --shift-by -1 --execute");
   assert.equal(await run("consume t --share-group q"), "c\n");
   await run("admin groups delete-offsets q --topic t");
   await hasLag(-1);
+});
+
+Deno.test("A redrive sends only records that their partition has committed, whatever a letter says", async () => {
+  await using wire = await WireBroker.start();
+  const run = (line: string, ...input: string[]) => commandOf(wire)(line, ...input).output();
+  for (const topic of ["t", "dlq.t"]) await wire.createTopic(topic);
+  const queue = new Queue(() => wire.client);
+  await queue.begin();
+  await queue.configure({ "errors.deadletterqueue.topic.name": "dlq.t" });
+  const forge = (offset: number, value: string | null) => {
+    const pointer = Object.entries({ group: "q", topic: "t", partition: 0, offset });
+    const headers = pointer.map(([name, text]) => ({ key: `__dlq.errors.${name}`, value: String(text) }));
+    return wire.append("dlq.t", { timestamp: Date.now(), records: [{ value, headers }] });
+  };
+  const redrive = async () => {
+    const { out, err } = await commandOf(wire)("admin groups redrive q --execute").ended;
+    return out + err;
+  };
+  await run("produce t", "real\n");
+  const producer = await transactionalAt(wire, "x");
+  await succeeds(() => producer.produce("t", 0, ["aborted"]));
+  for (const offset of [-1, 0, 2, 99]) await forge(offset, "forged");
+  for (const value of [null, "aborted"]) await forge(1, value);
+  await forge(0, "real");
+  assert.match(await redrive(), /a transaction is open in t\/0/);
+  await succeeds(() => producer.end(false));
+  await until(async () => (await wire.listOffset("t", -1, { isolationLevel: 1 })).offset === 3, "the marker");
+  assert.match(await redrive(), /^1 record sent back to t\n.*1 dead letter cannot.*of 5 dead letters is gone/);
+  assert.equal(await run("consume t"), "real\nreal\n");
 });
 
 Deno.test("A disconnect releases a share consumer's locks, and consumer_byte_rate throttles ShareFetch", async () => {

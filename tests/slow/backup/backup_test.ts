@@ -377,7 +377,7 @@ backupTest(
     await wire.opened("t");
     assert.deepEqual(await queue.position(), [3, 1]);
     await queue.heartbeat("a");
-    await assertRefused(/stop these groups first: q/, "topics restore t --snapshot half --execute", wire);
+    await assertRefused(/stop these groups first: "q"/, "topics restore t --snapshot half --execute", wire);
     await queue.heartbeat("a", -1);
     await admin("topics restore t --snapshot half --execute", wire);
     await wire.opened("t");

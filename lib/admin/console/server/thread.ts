@@ -21,7 +21,8 @@ import { topics } from "./operations/topics.ts";
 import { transactions } from "./operations/transactions.ts";
 import { Streams } from "./streams.ts";
 
-const operations = new Map<string, Operation<never, unknown>>(
+/** The operations by name, except for the search, which streams its answer. */
+export const operations = new Map<string, Operation<never, unknown>>(
   Object.entries(
     {
       ...cluster,

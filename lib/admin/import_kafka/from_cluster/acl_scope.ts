@@ -33,7 +33,10 @@ export function contains(outer: Pattern, inner: Pattern): boolean {
 }
 
 /** Returns the ACLs to add to a kaas that has, or will have, other users than the imported applications. */
-export function scopedAcls(acls: readonly Acl[], { imported, present, namesTopics }: Resources): Acl[] {
+export function scopedAcls(acls: readonly Acl[], resources: Resources): Acl[] {
+  const { present, namesTopics } = resources;
+  // A client of the source can name its group `*`, which as a pattern would put all groups into the scope.
+  const imported = resources.imported.filter(namesOneResource);
   const wanted = acls.filter((acl) =>
     (acl.type === "topic" || acl.type === "group") && !isWildcard(acl) &&
     (!namesTopics || imported.some((one) => contains(acl, one)))

@@ -35,6 +35,7 @@ import { withUnservedLog } from "../../../storage/unserved_log.ts";
 import { ignoreDiskError } from "../../../volume/disk/disk.ts";
 import type { Platform } from "../../../volume/platform.ts";
 import type { Cluster } from "../../partitions/cluster_view.ts";
+import { type ActiveGroups, ActiveGroupsError } from "./active_groups.ts";
 import type { CoordinatorCalls } from "./coordinator_calls.ts";
 import type { Progress } from "./jobs.ts";
 import { Snapshots } from "./snapshots.ts";
@@ -70,7 +71,7 @@ export interface InstalledTopic extends Topic {
 }
 
 /** What a clone or restore has done, or would do. */
-export interface CloneReport {
+export interface CloneReport extends ActiveGroups {
   readonly topic: string;
   /** Null if nothing was done. */
   readonly topicId: string | null;
@@ -90,8 +91,6 @@ export interface CloneReport {
   readonly offsets: readonly GroupOffset[];
   /** The share groups whose state goes along. */
   readonly shareGroups: readonly string[];
-  /** These must stop before a restore. */
-  readonly activeGroups: readonly string[];
 }
 
 type Order<Request> = Omit<Request, "jobId" | "configs"> & Pick<Installation, "configs">;
@@ -157,8 +156,14 @@ export class TopicRecovery {
     return found.length;
   }
 
-  /** Brings a deleted topic back, with its settings and offsets. Transactions that are still open in it abort. */
-  async undelete(params: UndeleteOrder, progress?: Progress): Promise<InstalledTopic> {
+  /**
+   * Brings a deleted topic back, with its settings, and with the offsets of the groups that `movesGroup` accepts.
+   * `leftGroupCount` counts the other groups. Transactions that are still open in the topic abort.
+   */
+  async undelete(
+    params: UndeleteOrder & { movesGroup(groupId: string): boolean },
+    progress?: Progress,
+  ): Promise<InstalledTopic & { readonly leftGroupCount: number }> {
     const { disk, dataFolder, folders, topicStore, topics, coordinatorCalls } = this.options;
     const [topic, other] = (await this.deleted()).filter((one) => isMeant(params, one));
     if (topic === undefined) {
@@ -183,14 +188,19 @@ export class TopicRecovery {
     // Coordinators save a deleted topic's offsets with that topic. A coordinator that was down during the deletion has
     // not done so, and still has them in its journal.
     const remaining = (await readCoordinators(disk, dataFolder, topic)).offsets;
-    return await this.install({
+    const leftGroups = new Set<string>();
+    const moved = <T extends { readonly groupId: string }>(all: readonly T[]) => {
+      for (const { groupId } of all) if (!params.movesGroup(groupId)) leftGroups.add(groupId);
+      return all.filter(({ groupId }) => !leftGroups.has(groupId));
+    };
+    const installed = await this.install({
       name,
       topic,
       sourceId: topic.topicId,
       configs,
       replaces,
       progress,
-      offsets: latestOf([...await topicStore.deleted.offsetsOf(topic), ...remaining]),
+      offsets: moved(latestOf([...await topicStore.deleted.offsetsOf(topic), ...remaining])),
       folders: locations.map(({ folder }) => folder),
       write: async (index, target, ending) => {
         const { directory } = locations[index];
@@ -204,11 +214,13 @@ export class TopicRecovery {
           return await cut.image(() => Promise.resolve());
         });
         const detachment = { ...ending, committing };
-        return await writeLog(disk, target, image, { place: linkingFrom(disk, `${directory}/`), detachment });
+        const place = linkingFrom(disk, `${directory}/`);
+        return await writeLog(disk, target, { ...image, shares: moved(image.shares) }, { place, detachment });
       },
       isIntact: () => topicStore.deleted.isKept(home),
       afterCommit: () => topicStore.purge(topic).catch(ignoreDiskError),
     });
+    return { ...installed, leftGroupCount: leftGroups.size };
   }
 
   /** Clones or restores a topic; see `cloneTopicRequest`. A restored topic's former state stays as a snapshot. */
@@ -422,9 +434,6 @@ function isMeant({ topic, topicId }: Pick<UndeleteOrder, "topic" | "topicId">, d
   return deleted.name === topic && (topicId === ZERO_UUID || topicId === deleted.topicId);
 }
 
-/** Refuses active groups, whose consumers would commit their old positions for the new topic. */
-function refuseIfActive(groups: readonly string[]): void {
-  if (groups.length > 0) {
-    throw new KafkaError(ErrorCode.NON_EMPTY_GROUP, `stop these groups first: ${groups.join(", ")}`);
-  }
+function refuseIfActive(activeGroups: readonly string[]): void {
+  if (activeGroups.length > 0) throw new ActiveGroupsError({ activeGroups });
 }

@@ -18,7 +18,9 @@ import {
 } from "../../../protocol/messages/snapshots.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import type { Backups } from "../../backup/backups.ts";
+import { refusalOfFailure } from "../../backup/snapshots/failures.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
+import { errorFor, withoutHiddenTopics } from "../shared/hidden_names.ts";
 import { isKaasTool, jobHandler } from "../shared/own_apis.ts";
 import type { Broker } from "../shared/served_broker.ts";
 
@@ -44,11 +46,16 @@ export function describeBackupHandler(
     response: describeBackupResponse,
     largeReplies: true,
     isListedFor: isKaasTool,
-    handle: ({ assesses }, _context, access) =>
-      broker.backups() === null
-        ? none
-        : withBackups(broker, (backups) => backups.status((topic) => access.sees("topic", topic), assesses))
-          .catch(({ code, message }: KafkaError) => ({ ...none, errorCode: code, errorMessage: message })),
+    async handle({ assesses }, _context, access) {
+      if (broker.backups() === null) return none;
+      try {
+        const sees = (topic: string) => access.sees("topic", topic);
+        const status = await withBackups(broker, (backups) => backups.status(sees, assesses));
+        return { ...status, problems: status.problems.map((text) => withoutHiddenTopics(access, text)) };
+      } catch (error) {
+        return { ...none, ...errorFor(access, refusalOfFailure(error)) };
+      }
+    },
   };
 }
 
@@ -65,7 +72,12 @@ export function verifyBackupHandler(broker: Broker) {
   return jobHandler(broker, verifyBackupRequest, verifyBackupResponse, async ({ backup }, access, progress) => {
     const found = await withBackups(broker, (backups) => backups.verify(backup, progress));
     access.changed("backup verified", { backup: found.id, lostObjects: found.losses.length });
-    return found;
+    return {
+      ...found,
+      gaps: found.gaps.filter(({ topic }) => access.sees("topic", topic)),
+      verdict: found.verdict.map((line) => withoutHiddenTopics(access, line)),
+      unreadableStubs: found.unreadableStubs.map((path) => withoutHiddenTopics(access, path)),
+    };
   });
 }
 

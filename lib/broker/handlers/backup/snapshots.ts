@@ -17,6 +17,7 @@ import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import { Access } from "../../../security/authorization/authorizer.ts";
 import { refusalOfFailure } from "../../backup/snapshots/failures.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
+import { errorFor } from "../shared/hidden_names.ts";
 import { isKaasTool, jobHandler } from "../shared/own_apis.ts";
 import type { Broker } from "../shared/served_broker.ts";
 
@@ -35,7 +36,7 @@ export function listSnapshotsHandler(
     isListedFor: isKaasTool,
     async handle(_request, _context, access) {
       const all = await listings.run("").catch(refusalOfFailure);
-      if (isRefusal(all)) return { errorCode: all.errorCode, errorMessage: all.message, snapshots: [] };
+      if (isRefusal(all)) return { ...errorFor(access, all), snapshots: [] };
       return { snapshots: all.filter(isListed).map((one) => summaryOf(one, access)) };
     },
   };

@@ -26,33 +26,47 @@ import { Access } from "../../../security/authorization/authorizer.ts";
 import { commitRestored } from "../../backup/snapshots/coordinator_calls.ts";
 import { refusalOfFailure } from "../../backup/snapshots/failures.ts";
 import type { AccessRule, CheckingHandler } from "../shared/guard.ts";
+import { activeGroupsFor, errorFor } from "../shared/hidden_names.ts";
 import { isKaasTool, jobHandler } from "../shared/own_apis.ts";
 import type { Broker } from "../shared/served_broker.ts";
 import { allowsCreation } from "../shared/topic_creation.ts";
 
 const MAX_GROUPS = 1000;
 
+interface Copy {
+  readonly topic: string;
+  readonly newName: string;
+  readonly configs?: GivenSettings;
+}
+
 function checkDeletion(access: Access, topic: string): ErrorCode {
   return access.holds("Delete", "cluster") ? ErrorCode.NONE : access.check("Delete", "topic", topic);
 }
 
-/** Records that get another name come under other ACLs, so the caller must be allowed to read them. */
-function checkCopy(
-  access: Access,
-  { topic, newName, configs }: { readonly topic: string; readonly newName: string; readonly configs: GivenSettings },
-): ErrorCode {
-  if (!allowsCreation(access, newName)) return ErrorCode.TOPIC_AUTHORIZATION_FAILED;
-  if (configs.length > 0 && !access.allows("AlterConfigs", "topic", newName)) {
-    return ErrorCode.TOPIC_AUTHORIZATION_FAILED;
-  }
-  return topic === newName ? ErrorCode.NONE : access.check("Read", "topic", topic);
+/** A topic that comes back is created, with the settings of `configs` over its former ones. */
+function checkCreation(access: Access, topic: string, configs: GivenSettings = []): ErrorCode {
+  if (!allowsCreation(access, topic)) return ErrorCode.TOPIC_AUTHORIZATION_FAILED;
+  return configs.length > 0 ? access.check("AlterConfigs", "topic", topic) : ErrorCode.NONE;
+}
+
+/** A copy writes records to `newName`. Under another name they come under other ACLs, so a copy also reads them. */
+function checkCopy(access: Access, { topic, newName, configs }: Copy): ErrorCode {
+  return checkCreation(access, newName, configs) || access.check("Write", "topic", newName) ||
+    (topic === newName ? ErrorCode.NONE : access.check("Read", "topic", topic));
 }
 
 export const mayPurge: AccessRule<{ readonly topic: string }> = (access, { topic }) => checkDeletion(access, topic);
 
+/** Under its own name, an undelete only undoes a deletion: the topic gets no record that it did not have. */
 export const mayUndelete: AccessRule<ValueOf<typeof undeleteTopicRequest>> = (access, params) =>
-  checkDeletion(access, params.topic) || checkCopy(access, params) ||
+  checkDeletion(access, params.topic) ||
+  (params.topic === params.newName ? checkCreation(access, params.topic, params.configs) : checkCopy(access, params)) ||
   (params.replaces ? checkDeletion(access, params.newName) : ErrorCode.NONE);
+
+export const mayImport: AccessRule<ValueOf<typeof importTopicsRequest>> = (access, { topics }) =>
+  topics.every((topic) => checkCopy(access, { topic, newName: topic }) === ErrorCode.NONE)
+    ? ErrorCode.NONE
+    : ErrorCode.TOPIC_AUTHORIZATION_FAILED;
 
 export const mayRestore: AccessRule<ValueOf<typeof restoreTopicRequest>> = (access, params) =>
   checkCopy(access, params) || (params.replaces ? checkDeletion(access, params.newName) : ErrorCode.NONE);
@@ -80,7 +94,7 @@ export function listDeletedTopicsHandler(
     isListedFor: isKaasTool,
     async handle(_request, _context, access) {
       const all = await listings.run("").catch(refusalOfFailure);
-      if (isRefusal(all)) return { errorCode: all.errorCode, errorMessage: all.message, topics: [] };
+      if (isRefusal(all)) return { ...errorFor(access, all), topics: [] };
       return { topics: all.filter(({ name }) => access.sees("topic", name)) };
     },
   };
@@ -96,9 +110,12 @@ export function purgeTopicHandler(broker: Broker) {
 
 export function undeleteTopicHandler(broker: Broker) {
   return jobHandler(broker, undeleteTopicRequest, undeleteTopicResponse, async (params, access, progress) => {
-    const { name, topicId, partitionCount, retention } = await broker.recovery.undelete(params, progress);
+    // Offsets under another name are new commits of their groups, for which OffsetCommit needs Read.
+    const movesGroup = (id: string) => params.topic === params.newName || access.sees("group", id, "Read");
+    const undeleted = await broker.recovery.undelete({ ...params, movesGroup }, progress);
+    const { name, topicId, partitionCount, retention, leftGroupCount } = undeleted;
     access.changed("topic undeleted", { topic: name, from: params.topic, replaces: params.replaces });
-    return { topic: name, topicId, partitions: partitionCount, retention };
+    return { topic: name, topicId, partitions: partitionCount, retention, leftGroupCount };
   });
 }
 
@@ -116,7 +133,13 @@ export function cloneTopicHandler(broker: Broker) {
         timeMs,
       });
     }
-    return { ...report, offsets: report.offsets.filter(({ groupId }) => access.sees("group", groupId)) };
+    const isVisible = (groupId: string) => access.sees("group", groupId);
+    return {
+      ...report,
+      offsets: report.offsets.filter(({ groupId }) => isVisible(groupId)),
+      shareGroups: report.shareGroups.filter(isVisible),
+      ...activeGroupsFor(access, report),
+    };
   });
 }
 

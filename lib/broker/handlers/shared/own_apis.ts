@@ -5,8 +5,10 @@ import type { RequestContext } from "../../../network/server/handler.ts";
 import { describeJobRequest, describeJobResponse } from "../../../protocol/messages/snapshots.ts";
 import type { InputOf, Message, ValueOf } from "../../../protocol/schema.ts";
 import { Access } from "../../../security/authorization/authorizer.ts";
+import { ActiveGroupsError } from "../../backup/snapshots/active_groups.ts";
 import { Jobs, type Progress } from "../../backup/snapshots/jobs.ts";
 import type { CheckingHandler } from "./guard.ts";
+import { activeGroupsFor, errorFor } from "./hidden_names.ts";
 
 /** ApiVersions lists kaas's own APIs only to kaas's own tools. */
 export function isKaasTool({ clientId }: RequestContext): boolean {
@@ -30,8 +32,14 @@ export function jobHandler<Request extends { readonly jobId: string }>(
     response,
     isListedFor: isKaasTool,
     handle(params, { principal }, access) {
-      const refusal = broker.jobs.start(principal.name, params.jobId, (progress) => run(params, access, progress));
-      return refusal === null ? {} : { errorCode: refusal.errorCode, errorMessage: refusal.message };
+      const job = (progress: Progress) =>
+        run(params, access, progress).catch((error) => {
+          throw error instanceof ActiveGroupsError
+            ? new ActiveGroupsError(activeGroupsFor(access, error.groups))
+            : error;
+        });
+      const refusal = broker.jobs.start(principal.name, params.jobId, job);
+      return refusal === null ? {} : errorFor(access, refusal);
     },
   };
 }
@@ -44,10 +52,10 @@ export function describeJobHandler(
     response: describeJobResponse,
     largeReplies: true,
     isListedFor: isKaasTool,
-    async handle({ jobId }, { principal }) {
+    async handle({ jobId }, { principal }, access) {
       const { progress, outcome } = await broker.jobs.describe(principal.name, jobId);
       if (outcome === null || !isRefusal(outcome)) return { progress, result: outcome };
-      return { errorCode: outcome.errorCode, errorMessage: outcome.message, progress, result: null };
+      return { ...errorFor(access, outcome), progress, result: null };
     },
   };
 }

@@ -34,3 +34,9 @@ Deno.test("scopedAcls() keeps access to imported topics, leaves existing topics 
     }
   }
 });
+
+Deno.test("scopedAcls() does not take a group that is named * for all groups", () => {
+  const source = ["*", "other"].map((name) => aclOf({ type: "group", name }));
+  const resources = { imported: literals("group", ["*", "g"]), present: [], namesTopics: true };
+  assert.deepEqual(scopedAcls(source, resources), [aclOf({ type: "group", name: "g" })]);
+});

@@ -12,11 +12,13 @@ import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
 import { SNAPSHOTS_FOLDER } from "../../../../lib/volume/layout.ts";
 import { loggedLines } from "../../../quick/network/server/toy_broker.ts";
 import { HookedDisk } from "../../../quick/storage/support.ts";
+import { pathsIn } from "../../../support/backup/support.ts";
 import { steadyClock } from "../../../support/brokers/steady_clock.ts";
 import { batchOf, WireBroker } from "../../../support/brokers/wire_broker.ts";
 import { committedValues } from "../../../support/clients/committed_values.ts";
 import { type Loose, LooseClient, plainUsers } from "../../../support/clients/loose_client.ts";
 import { TransactionalClient } from "../../../support/clients/transactional_client.ts";
+import { Queue } from "../../../support/groups/share_client.ts";
 import { tryAdmin } from "../../../support/processes/admin.ts";
 import { until } from "../../../support/processes/broker_process.ts";
 import { temporaryFolder } from "../../../support/volumes/temporary_folder.ts";
@@ -247,7 +249,7 @@ Deno.test("topics restore --to-datetime has a dry run, truncates inside a batch,
     await ok(wire, restore),
     /0 +5 +0 +3\n.*\ng +0 +3\n.*Stop these groups first: "g".*Nothing was changed/s,
   );
-  await fails(wire, `${restore} --execute`, /stop these groups first: g/);
+  await fails(wire, `${restore} --execute`, /stop these groups first: "g"/);
   await new LooseClient(wire.client).call("ConsumerGroupHeartbeat", { ...beat, memberEpoch: -1 });
   await ok(wire, `${restore} --execute`);
   assert.deepEqual([await offsetOf(wire, "behind"), await offsetOf(wire, "g")], [1, 3]);
@@ -340,58 +342,68 @@ Deno.test("snapshots schedule takes and expires snapshots, but keeps manual ones
   assert.match(await ok(wire, "snapshots schedule --off"), /no snapshots/);
 });
 
-Deno.test("The snapshot, clone and undelete APIs check ACLs, and write to the audit log", async () => {
+/** Runs a job of kaas's own APIs as a user. No other user may see it. */
+async function runJob(user: LooseClient, other: LooseClient, api: string, order: object) {
+  const jobId = crypto.randomUUID();
+  let reply = await user.call(api, { jobId, ...order });
+  while (reply.errorCode === 0 && !reply.result) reply = await user.call("DescribeJob", { jobId });
+  assert.equal((await other.call("DescribeJob", { jobId })).errorCode, ErrorCode.RESOURCE_NOT_FOUND);
+  assert.equal(reply.errorMessage, null);
+  return JSON.parse(new TextDecoder().decode(reply.result));
+}
+
+Deno.test("An undelete renames only the offsets of groups that the caller may read, and jobs are audited", async () => {
   const { logged, logger } = loggedLines();
   const listeners = ["PLAINTEXT://127.0.0.1:0", "SASL_PLAINTEXT://127.0.0.1:0"];
   await using wire = await WireBroker.start({ ...plainUsers("alice"), listeners, "audit.log.level": "all" }, {
     logger,
   });
-  for (const topic of ["t", "secret"]) await wire.createTopic(topic).then(() => wire.deleteTopic(topic));
+  await wire.createTopic("t");
+  await wire.append("t", { records: [{ value: "a" }] });
+  for (const group of ["own", "other"]) {
+    await commit(wire, group, 1);
+    await new Queue(() => wire.client, "t", `${group}-queue`).begin(1);
+  }
   using alice = await LooseClient.connect(wire.broker.listeners[1].port, "alice");
   const root = new LooseClient(wire.client);
-  const codeOf = async (api: string, order: object = {}) => {
-    const jobId = crypto.randomUUID();
-    let reply = await alice.call(api, { jobId, ...order });
-    while (reply.errorCode === 0 && !reply.result) reply = await alice.call("DescribeJob", { jobId });
-    assert.equal((await root.call("DescribeJob", { jobId })).errorCode, ErrorCode.RESOURCE_NOT_FOUND);
-    return reply.errorCode;
+  await root.grant({ name: "*", operation: "All" }, { type: "cluster", operation: "Alter" });
+  await root.grant({ type: "group", name: "own", patternType: "prefix" });
+  const undeleteAs = async (newName: string) => {
+    await wire.deleteTopic("t");
+    const { leftGroupCount } = await runJob(alice, root, "UndeleteTopic", { topic: "t", newName });
+    const positionsOf = async (group: string) => {
+      const queue = new Queue(() => wire.client, newName, `${group}-queue`);
+      await until(async () => await queue.position() !== null, "the share group's position");
+      return [await offsetOf(wire, group, newName), (await queue.position())![0]];
+    };
+    return [leftGroupCount, await positionsOf("own"), await positionsOf("other")];
   };
-  const { TOPIC_AUTHORIZATION_FAILED: TOPIC, GROUP_AUTHORIZATION_FAILED: GROUP } = ErrorCode;
-  for (
-    const api of [
-      "ListSnapshots",
-      "CreateSnapshot",
-      "DeleteSnapshot",
-      "CloneTopic",
-      "SnapshotStep",
-      "RestoreOffsets",
-      "AbortTransactions",
-    ]
-  ) {
-    assert.equal(await codeOf(api), ErrorCode.CLUSTER_AUTHORIZATION_FAILED, api);
-  }
-  await root.grant({ operation: "Delete" }, { name: "*", operation: "Create" }, {
-    type: "cluster",
-    operation: "Alter",
-  });
-  assert.equal((await alice.call("ListDeletedTopics", {})).topics.length, 1);
-  assert.equal(await codeOf("PurgeTopic", { topic: "secret" }), TOPIC);
-  assert.equal(await codeOf("UndeleteTopic", { topic: "secret", newName: "secret" }), TOPIC);
-  for (const api of ["UndeleteTopic", "CloneTopic"]) {
-    assert.equal(await codeOf(api, { topic: "t", newName: "mine" }), TOPIC);
-  }
-  await root.grant({ operation: "Read" });
-  assert.equal(await codeOf("UndeleteTopic", { topic: "t", newName: "theirs", replaces: true }), TOPIC);
-  const configs = [{ name: "retention.ms", value: "1" }];
-  for (const api of ["UndeleteTopic", "CloneTopic", "RestoreTopic"]) {
-    assert.equal(await codeOf(api, { topic: "t", newName: "t", configs }), TOPIC);
-  }
-  assert.equal(await codeOf("UndeleteTopic", { topic: "t", newName: "t" }), 0);
-  assert.equal(await codeOf("CloneTopic", { topic: "t", newName: "mine", groups: ["g"] }), GROUP);
-  assert.equal(await codeOf("CloneTopic", { topic: "t", newName: "mine" }), 0);
-  assert.equal(await codeOf("CreateSnapshot", { name: null, topics: null }), 0);
+  assert.deepEqual(await undeleteAs("t"), [0, [1, 1], [1, 1]]);
+  await runJob(alice, root, "CloneTopic", { topic: "t", newName: "mine" });
+  assert.deepEqual(await undeleteAs("u"), [2, [1, 1], [-1, -1]]);
+  await runJob(alice, root, "CreateSnapshot", { name: null, topics: null });
   const changes = logged.filter((line) =>
     line.principal === "User:alice" && /^(topic|snapshot)/.test(String(line.message))
   );
-  assert.deepEqual(changes.map(({ message }) => message), ["topic undeleted", "topic cloned", "snapshot created"]);
+  assert.deepEqual(changes.map(({ message }) => message), [
+    "topic undeleted",
+    "topic cloned",
+    "topic undeleted",
+    "snapshot created",
+  ]);
+});
+
+Deno.test("A job that fails on a partition does not name a topic that the caller may not describe", async () => {
+  const listeners = ["PLAINTEXT://127.0.0.1:0", "SASL_PLAINTEXT://127.0.0.1:0"];
+  await using wire = await WireBroker.start({ ...plainUsers("alice"), listeners });
+  await wire.createTopic("secret");
+  await wire.append("secret", { records: [{ value: "a" }] });
+  await ok(wire, "snapshots create");
+  for (const path of pathsIn(`${wire.folder}/secret`, /\.log$/)) Deno.removeSync(path);
+  using alice = await LooseClient.connect(wire.broker.listeners[1].port, "alice");
+  const root = new LooseClient(wire.client);
+  await root.grant({ type: "cluster", operation: "Alter" });
+  const order = { name: null, topics: null };
+  await assert.rejects(runJob(alice, root, "CreateSnapshot", order), /…\/0/);
+  await assert.rejects(runJob(root, alice, "CreateSnapshot", order), /secret\/0/);
 });

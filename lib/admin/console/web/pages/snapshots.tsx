@@ -90,7 +90,10 @@ function DeletedTopics() {
           run={({ newName, settings }) =>
             change("undeleteTopic", { topic, topicId, newName, settings: settingsOf(settings) })}
         >
-          <p>The topic comes back with its messages, its settings and its groups' offsets.</p>
+          <p>
+            The topic comes back with its messages, its settings and its groups' offsets. Under another name, only the
+            groups on which you have Read keep their offsets.
+          </p>
           <Field label="Name" name="newName" defaultValue={topic} required />
           <RestoredSettings />
         </Action>{" "}
