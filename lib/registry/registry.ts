@@ -31,7 +31,7 @@ import {
   type StoredVersion,
   versionKey,
 } from "./store.ts";
-import { GLOBAL_SCOPE, referencedSubject, splitSubject } from "./subjects.ts";
+import { DEFAULT_CONTEXT, GLOBAL_SCOPE, referencedSubject, splitSubject } from "./subjects.ts";
 
 export const LATEST = -1;
 const MAX_INT32 = 2 ** 31 - 1;
@@ -65,8 +65,7 @@ interface Candidate {
   readonly refusal?: RegistryError;
 }
 
-/** Tells whether a version has the schema of a candidate. */
-type Test = (version: StoredVersion) => boolean;
+export type VersionTest = (version: StoredVersion) => boolean;
 
 /** Methods throw `RegistryError`. Changes are durable when they resolve, and throw `KafkaError` if the journal fails. */
 export class Registry {
@@ -111,13 +110,13 @@ export class Registry {
   }
 
   /** Returns at least one version, oldest first. */
-  versions(subject: string, withDeleted: boolean): readonly StoredVersion[] {
-    const versions = withDeleted ? this.store.versionsOf(subject) : this.liveVersions(subject);
+  versions(subject: string, withDeleted: boolean, isEligible: VersionTest = () => true): readonly StoredVersion[] {
+    const versions = this.store.versionsOf(subject).filter((one) => (withDeleted || !one.isDeleted) && isEligible(one));
     return versions.length > 0 ? versions : refuseCall("NO_SUBJECT", `Subject '${subject}' not found.`);
   }
 
-  version(subject: string, number: number, withDeleted: boolean): StoredVersion {
-    return pick(this.versions(subject, withDeleted), number) ??
+  version(subject: string, number: number, withDeleted: boolean, isEligible?: VersionTest): StoredVersion {
+    return pick(this.versions(subject, withDeleted, isEligible), number) ??
       refuseCall("NO_VERSION", `Version ${number} not found.`);
   }
 
@@ -127,18 +126,18 @@ export class Registry {
   }
 
   /** Returns the version that has the submitted schema. */
-  async lookUp(submission: Submission, withDeleted: boolean): Promise<StoredVersion> {
+  async lookUp(submission: Submission, withDeleted: boolean, isEligible?: VersionTest): Promise<StoredVersion> {
     const { subject } = submission;
     this.versions(subject, withDeleted);
     const candidate = await this.#examine(submission);
     const { formerHashes, meanings, refusal } = candidate;
-    const isShifted: Test = (one) => this.#means(one, meanings.shifted, candidate);
+    const isShifted: VersionTest = (one) => this.#means(one, meanings.shifted, candidate);
     // A lookup also accepts the looser matches that Confluent and kaas 0.2.0 accept. A registration does not, because
     // their Protobuf message indexes may differ from the client's.
-    const lastResort: Test = (one) =>
+    const lastResort: VersionTest = (one) =>
       formerHashes.includes(one.schema.textHash) || (this.#normalizes(submission) && isShifted(one)) ||
       (one.isImported === true && this.#means(one, meanings.bareAndShifted, candidate));
-    const versions = this.versions(subject, withDeleted);
+    const versions = this.versions(subject, withDeleted, isEligible);
     const found = await this.#find(versions, submission, candidate, lastResort);
     if (found) return found;
     if (refusal) throw refusal;
@@ -156,8 +155,14 @@ export class Registry {
     return await this.#problems(submission, await this.#examine(submission), this.#contractOf(submission), versions);
   }
 
-  /** Returns the version that has the schema, and adds that version if there is none. */
-  register(submission: Submission): Promise<{ version: StoredVersion; isNew: boolean }> {
+  /**
+   * Returns the version that has the schema, and adds that version if there is none.
+   * @param requireLink throws unless the caller may add a version that refers to this subject
+   */
+  register(
+    submission: Submission,
+    requireLink: (target: string) => void,
+  ): Promise<{ version: StoredVersion; isNew: boolean }> {
     const { subject, body } = submission;
     const { id = -1, version: wanted = 0 } = body;
     return this.#scopes.run(subject, async () => {
@@ -168,6 +173,7 @@ export class Registry {
       const eligible = wanted === 0 ? live : [pick(live, wanted) ?? []].flat();
       const known = await this.#find(eligible, submission, candidate);
       if (known) return { version: known, isNew: false };
+      for (const target of candidate.referenced) requireLink(target.subject);
       this.#requireMode(subject, "READWRITE");
       if (this.configOf(subject).validateRules !== false) checkRules(body.ruleSet);
       const number = this.#nextVersion(subject);
@@ -184,8 +190,8 @@ export class Registry {
     });
   }
 
-  /** Deletes one version, or else all. Returns their numbers. */
-  delete(subject: string, number: number | undefined, isPermanent: boolean): Promise<number[]> {
+  /** Deletes one version, or else all. Returns their numbers. A refusal names only the versions that `isVisible`. */
+  delete(subject: string, number: number | undefined, isPermanent: boolean, isVisible: VersionTest): Promise<number[]> {
     const { store } = this;
     return this.#change(subject, async () => {
       this.#requireWritable(subject);
@@ -205,7 +211,10 @@ export class Registry {
         // The records of a soft-deleted schema must stay readable.
         const referrer = store.referrersOf(version).find((one) => !doomed.has(one) && (isPermanent || !one.isDeleted));
         if (referrer) {
-          refuseCall("REFERENCED", `Schema ${referrer.schema.id} has a reference to ${versionKey(version)}.`);
+          const name = isVisible(referrer)
+            ? `Schema ${referrer.schema.id} (${versionKey(referrer)})`
+            : "Another schema";
+          refuseCall("REFERENCED", `${name} has a reference to ${versionKey(version)}.`);
         }
       }
       await (isPermanent ? store.remove([...doomed]) : store.update([...doomed], { isDeleted: true }));
@@ -302,7 +311,7 @@ export class Registry {
     versions: readonly StoredVersion[],
     submission: Submission,
     candidate: Candidate,
-    lastResort: Test = () => false,
+    lastResort: VersionTest = () => false,
   ) {
     const { textHashes, meanings, refusal } = candidate;
     const contracts = [submission.body, this.#contractOf(submission)];
@@ -312,7 +321,7 @@ export class Registry {
     for (const version of versions.filter(({ schema }) => !this.#meanings.has(schema))) {
       spend(await this.#learnMeaning(version));
     }
-    const tests: Test[] = [
+    const tests: VersionTest[] = [
       (one) => this.#means(one, meanings.own, candidate),
       (one) => one.isImported === true && this.#means(one, meanings.bare, candidate),
       lastResort,
@@ -407,9 +416,11 @@ export class Registry {
     const uses = referenced.map(versionKey);
     if (known) return { ...known, uses };
     // The same text means another schema if its references do, and MD5 collisions can be made.
-    const guids = given.guid
-      ? [given.guid.toLowerCase()]
-      : [identity.contractHash, hashOf(identity)].map((salt) => guidOf(content, salt));
+    // Only the default context uses Confluent's GUIDs, so that no other context can take one of them first.
+    const salts = context === DEFAULT_CONTEXT
+      ? [identity.contractHash, hashOf(identity)]
+      : [hashOf([context, identity])];
+    const guids = given.guid ? [given.guid.toLowerCase()] : salts.map((salt) => guidOf(content, salt));
     const guid = guids.find((one) => store.schemasWith(one).every((other) => isSameSchema(other, identity))) ??
       refuseCall("NOT_PERMITTED", `GUID ${guids[0]} belongs to another schema`);
     return {
@@ -496,11 +507,12 @@ export class Registry {
         );
       }
       for (const reference of references) {
-        const key = `${reference.name}\n${referencedSubject(reference.subject, referrer)}\n${reference.version}`;
+        const target = referencedSubject(reference.subject, referrer);
+        const key = `${reference.name}\n${target}\n${reference.version}`;
         if (seen.has(key)) continue;
         seen.add(key);
+        requireVisible(target);
         const version = this.#referenced(reference, referrer);
-        requireVisible(version.subject);
         const text = this.store.contentText(version.schema);
         const content: SchemaContent = JSON.parse(text);
         length += text.length;

@@ -1,12 +1,19 @@
-/** One call of the REST API: its parameters, its caller's rights, and the forms of its answer. */
+/**
+ * One call of the REST API: its parameters, its caller's rights, and the forms of its answer.
+ *
+ * Invariants:
+ * - a lookup leaves its context only for what a user with AlterConfigs on the cluster has set up: an imported version,
+ *   a reference or an alias. Each context has other ACLs, so its users must not answer for another context;
+ * - a refusal names only the subjects that the call names, and those that the caller may describe.
+ */
 
 import { nextTurn } from "../base/clock.ts";
 import type { AclOperation } from "../security/authorization/acl.ts";
 import type { Access } from "../security/authorization/authorizer.ts";
-import { ignoreMissing, refuseAtBound, refuseCall, type SchemaContent } from "./api.ts";
+import { ignoreMissing, refuseAtBound, refuseCall, RegistryError, type SchemaContent } from "./api.ts";
 import { parseBody } from "./bodies.ts";
 import { MAX_NAME_LENGTH } from "./formats/parsed_schema.ts";
-import { LATEST, type Registry, type Submission } from "./registry.ts";
+import { LATEST, type Registry, type Submission, type VersionTest } from "./registry.ts";
 import type { StoredVersion } from "./store.ts";
 import {
   DEFAULT_CONTEXT,
@@ -35,6 +42,8 @@ export interface RestRequest {
 export class RestCall {
   /** The subjects that the answer reveals. */
   readonly revealed = new Set<string>();
+  /** Whether more rights could change the schema that is found. No broker may cache such an answer. */
+  hasSkippedImport = false;
 
   constructor(readonly registry: Registry, readonly access: Access, readonly request: RestRequest) {}
 
@@ -60,25 +69,42 @@ export class RestCall {
     return scope;
   }
 
-  /** Returns the subject in the path, or the subject that it is an alias of. */
-  subject(operation: AclOperation): string {
+  /**
+   * Returns the subject in the path, or the subject that it is an alias of.
+   * @param refusesAlias for deletions and imports, which the owner of an alias must not direct to another subject
+   */
+  subject(operation: AclOperation, refusesAlias = false): string {
     const named = this.#namedScope();
     const alias = this.registry.store.settingsOf(named).config?.alias;
     const subject = alias ? checkedScope(referencedSubject(alias, named)) : named;
+    if (alias && (refusesAlias || !this.sees(subject))) {
+      this.require(operation, named);
+      if (!refusesAlias) this.#deny(subject, `the subject that ${named} is an alias of`);
+      refuseCall("NOT_PERMITTED", `${named} is an alias of ${this.sees(subject) ? subject : "another subject"}`);
+    }
     if (splitSubject(subject).name === "" || subject.startsWith(GLOBAL_SCOPE)) {
       refuseCall("INVALID_SUBJECT", `'${subject}' is not a subject`);
     }
-    // Otherwise the owner of an alias could direct the changes of an administrator to any subject.
-    if (alias && operation === "Delete") refuseCall("NOT_PERMITTED", `${named} is an alias of ${subject}`);
     this.require(operation, subject);
     return subject;
   }
 
-  /** Requires a right on a subject, or else on the cluster. */
+  /** Requires a right on a subject that the call names, or else on the cluster. */
   require(operation: AclOperation, subject?: string): void {
     const topic = subject && topicOfSubject(subject);
     if (this.access.allows(operation, topic ? "topic" : "cluster", topic)) return;
     refuseCall("DENIED", `This needs the permission ${operation} on ${topic ? `the topic ${topic}` : "the cluster"}`);
+  }
+
+  /**
+   * Requires the right for a new reference or alias. Between two contexts, it lets one answer for the other, and a
+   * reference also keeps its target from being deleted.
+   */
+  requireLink(from: string, to: string): void {
+    if (splitSubject(from).context === splitSubject(to).context || this.access.allows("AlterConfigs", "cluster")) {
+      return;
+    }
+    refuseCall("DENIED", "A reference or alias to another context needs the permission AlterConfigs on the cluster");
   }
 
   sees(subject: string): boolean {
@@ -101,48 +127,46 @@ export class RestCall {
 
   /** Returns the version that the path names. */
   version(): Promise<StoredVersion> {
-    return this.#inAnyContext((subject) => this.registry.version(subject, this.versionNumber!, this.flag("deleted")));
+    return this.#orImported((subject, isEligible) =>
+      this.registry.version(subject, this.versionNumber!, this.flag("deleted"), isEligible)
+    );
   }
 
   /** Returns the version of the path's subject that has the schema in the body. */
   lookUp(): Promise<StoredVersion> {
-    return this.#inAnyContext((subject) => this.registry.lookUp(this.submission(subject), this.flag("deleted")));
+    return this.#orImported((subject, isEligible) =>
+      this.registry.lookUp(this.submission(subject), this.flag("deleted"), isEligible)
+    );
+  }
+
+  /** The parameter `subject`, whose context is the one in which an ID or GUID is looked up. */
+  get subjectParameter(): { context: string; name: string } {
+    return splitSubject(this.request.query.get("subject") ?? "", this.request.context);
   }
 
   /** Returns the visible versions of the schema with an ID, at least one. Those of the parameter `subject` come first. */
   versionsOfId(): StoredVersion[] {
-    const { segments: [id], query, context: outer } = this.request;
-    const { context, name } = splitSubject(query.get("subject") ?? "", outer);
-    const schemas = this.registry.store.schemasWith(Number(id));
-    const own = schemas.find((one) => one.context === context)?.versions ?? [];
-    if (name === "") return this.visible(own);
+    const { name } = this.subjectParameter;
     const isNamed = ({ subject }: StoredVersion) => splitSubject(subject).name === name;
-    // A consumer that knows no contexts finds a schema that was imported into one.
-    const others = context === DEFAULT_CONTEXT ? schemas.map(({ versions }) => versions) : [];
-    const versions = [own, ...others].find((some) => some.some(isNamed)) ?? own;
-    return this.visible([...new Set([...versions.filter(isNamed), ...versions])]);
+    const { own, imports } = this.#versionsWith(Number(this.request.segments[0]));
+    const versions = [own, ...imports].find((some) => some.some(isNamed)) ?? own;
+    return this.#visible([...new Set([...versions.filter(isNamed), ...versions])]);
   }
 
-  /** Returns those versions of the path's schema that the caller may see, at least one. */
-  visible(versions: readonly StoredVersion[]): StoredVersion[] {
-    const [id] = this.request.segments;
-    if (versions.length === 0) refuseCall("NO_SCHEMA", `Schema ${id} not found`);
-    const visible = versions.filter(({ subject }) => this.sees(subject));
-    if (visible.length > 0) return visible;
-    // The audit trail names the subject, and the refusal does not.
-    this.access.allows("Describe", "topic", topicOfSubject(versions[0].subject));
-    return refuseCall("DENIED", `This needs the permission Describe on a subject of schema ${id}`);
+  /** Returns the visible versions of the schemas with a GUID, at least one. */
+  versionsOfGuid(): StoredVersion[] {
+    const { own, imports } = this.#versionsWith(this.request.segments[0].toLowerCase());
+    return this.#visible([own, ...imports].flat());
   }
 
   submission(subject: string): Submission {
     const body = parseBody.schema(this.request.body);
-    const requireVisible = (one: string) => this.require("Describe", one);
-    for (const reference of body.references ?? []) requireVisible(referencedSubject(reference.subject, subject));
+    for (const one of body.references ?? []) this.require("Describe", referencedSubject(one.subject, subject));
     const normalizes = this.flag("normalize");
     // The Java client sends a text. With `normalize`, it takes Protobuf message indexes from the normalized text, in
     // which map entries do not count. See `formats/protobuf/positions.ts`.
     const countsEntries = { text: !normalizes, descriptor: !this.flag("skipsMapEntries") };
-    return { subject, body, normalizes, countsEntries, requireVisible };
+    return { subject, body, normalizes, countsEntries, requireVisible: (one) => this.#requireReferenced(one) };
   }
 
   /** Returns a test for the parameter `subjectPrefix` and the caller's rights. */
@@ -169,7 +193,7 @@ export class RestCall {
     // `skipsMapEntries` is kaas's own, for clients that give the entries of Protobuf maps no position.
     const isPadded = format === "serialized" && this.flag("skipsMapEntries");
     const reveal = (subject: string) => {
-      this.require("Describe", subject);
+      this.#requireReferenced(subject);
       this.revealed.add(subject);
     };
     this.revealed.add(version.subject);
@@ -227,10 +251,12 @@ export class RestCall {
   }
 
   /**
-   * Runs `find` on the path's subject. As in Confluent's registry, if that finds nothing and the call names no context,
-   * tries the subjects of the same name in the other contexts.
+   * Runs `find` on the path's subject. If that finds nothing and the call names no context, tries the imported versions
+   * of the subjects of the same name in the other contexts.
    */
-  async #inAnyContext(find: (subject: string) => StoredVersion | Promise<StoredVersion>): Promise<StoredVersion> {
+  async #orImported(
+    find: (subject: string, isEligible?: VersionTest) => StoredVersion | Promise<StoredVersion>,
+  ): Promise<StoredVersion> {
     const { registry: { store }, request: { segments, context } } = this;
     const subject = this.subject("Describe");
     try {
@@ -238,8 +264,10 @@ export class RestCall {
     } catch (error) {
       ignoreMissing(error);
       const namesContext = context !== undefined || segments[0].startsWith(":.");
-      for (const other of namesContext ? [] : store.subjectsNamed(subject).filter((one) => this.sees(one))) {
-        const found = await Promise.try(find, other).catch(ignoreMissing);
+      const isEligible: VersionTest = (one) => this.#seesImport(one);
+      for (const other of namesContext ? [] : store.subjectsNamed(subject)) {
+        if (!store.versionsOf(other).some(isEligible)) continue;
+        const found = await Promise.try(find, other, isEligible).catch(ignoreRefusal);
         // Skip a match whose ID the subject also uses in the default context: consumers would get the wrong schema.
         const rival = found && store.schemaAt(DEFAULT_CONTEXT, found.schema.id);
         if (found && !rival?.versions.some((one) => one.subject === subject)) return found;
@@ -249,9 +277,53 @@ export class RestCall {
     }
   }
 
+  /** Returns the versions of an ID or GUID in the call's context, and the imported ones of each schema elsewhere. */
+  #versionsWith(id: number | string) {
+    const { context } = this.subjectParameter;
+    const schemas = this.registry.store.schemasWith(id);
+    // A consumer that knows no contexts finds a schema that was imported into one.
+    const others = context === DEFAULT_CONTEXT ? schemas.filter((one) => one.context !== context) : [];
+    return {
+      own: schemas.filter((one) => one.context === context).flatMap(({ versions }) => versions),
+      imports: others.map(({ versions }) => versions.filter((one) => this.#seesImport(one))),
+    };
+  }
+
+  /** Returns whether a version of another context may answer for the default context. */
+  #seesImport({ subject, isImported }: StoredVersion): boolean {
+    if (!isImported) return false;
+    const isSeen = this.sees(subject);
+    this.hasSkippedImport ||= !isSeen;
+    return isSeen;
+  }
+
+  /** Returns those versions of the path's schema that the caller may see, at least one. */
+  #visible(versions: readonly StoredVersion[]): StoredVersion[] {
+    const [id] = this.request.segments;
+    if (versions.length === 0) refuseCall("NO_SCHEMA", `Schema ${id} not found`);
+    const visible = versions.filter(({ subject }) => this.sees(subject));
+    return visible.length > 0 ? visible : this.#deny(versions[0].subject, `a subject of schema ${id}`);
+  }
+
+  #requireReferenced(subject: string): void {
+    if (this.access.allows("Describe", "topic", topicOfSubject(subject))) return;
+    refuseCall("DENIED", "This needs the permission Describe on each subject that the schemas refer to");
+  }
+
+  /** Refuses a call that has led to a subject that the caller may not see. Only the audit trail names that subject. */
+  #deny(subject: string, description: string): never {
+    this.access.allows("Describe", "topic", topicOfSubject(subject));
+    refuseCall("DENIED", `This needs the permission Describe on ${description}`);
+  }
+
   #namedScope(): string {
     return checkedScope(qualifiedSubject(this.request.segments[0] ?? "", this.request.context));
   }
+}
+
+/** A `catch` handler for a search in another context, whose refusals would tell what that contains. */
+function ignoreRefusal(error: unknown): undefined {
+  if (!(error instanceof RegistryError && error.status < 500)) throw error;
 }
 
 function checkedScope(scope: string): string {

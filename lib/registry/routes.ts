@@ -25,8 +25,12 @@ const config: Resource = {
   async PUT(call) {
     const scope = call.scope("AlterConfigs");
     const changes = parseBody.config(call.request.body);
-    // An alias directs the registrations of others to its target.
-    if (changes.alias) call.require("Write", referencedSubject(changes.alias, scope));
+    if (changes.alias) {
+      const target = referencedSubject(changes.alias, scope);
+      // An alias directs the registrations of others to its target.
+      call.require("Write", target);
+      call.requireLink(scope, target);
+    }
     await call.registry.configure(scope, changes);
     call.access.changed("schema config changed", { subject: scope, settings: Object.keys(changes).join() });
     return call.registry.store.settingsOf(scope).config ?? {};
@@ -67,11 +71,11 @@ const mode: Resource = {
 const lookups: Readonly<Record<string, Resource>> = {
   "schemas/ids/*": { GET: describeId },
   "schemas/ids/*/schema": { GET: (call) => schemaText(call, call.versionsOfId()[0]) },
-  "schemas/guids/*": { GET: (call) => call.describe(versionsOfGuid(call)[0]) },
+  "schemas/guids/*": { GET: (call) => call.describe(call.versionsOfGuid()[0]) },
 };
 
 /** `*` stands for any segment. */
-const resources: Readonly<Record<string, Resource>> = {
+export const resources: Readonly<Record<string, Resource>> = {
   ...lookups,
   "schemas/ids/*/subjects": {
     GET: (call) => distinct(call, call.versionsOfId().filter((one) => call.lists(one)).map(({ subject }) => subject)),
@@ -82,7 +86,10 @@ const resources: Readonly<Record<string, Resource>> = {
   },
   "schemas/guids/*/ids": {
     GET: (call) =>
-      call.page([...new Set(versionsOfGuid(call).map(({ schema }) => schema))], ({ context, id }) => [{ context, id }]),
+      call.page(
+        [...new Set(call.versionsOfGuid().map(({ schema }) => schema))],
+        ({ context, id }) => [{ context, id }],
+      ),
   },
   "schemas/types": { GET: () => schemaTypes },
   "schemas": { GET: listSchemas },
@@ -104,8 +111,9 @@ const resources: Readonly<Record<string, Resource>> = {
   "subjects/*/versions/*/referencedby": {
     GET(call) {
       const version = call.registry.version(call.subject("Describe"), call.versionNumber!, true);
+      // The ID of a referrer in another context would mean another schema here.
       const referrers = call.registry.store.referrersOf(version)
-        .filter((one) => call.lists(one) && call.sees(one.subject));
+        .filter((one) => one.schema.context === version.schema.context && call.lists(one) && call.sees(one.subject));
       return distinct(call, referrers.map(({ schema }) => schema.id));
     },
   },
@@ -125,7 +133,12 @@ const resources: Readonly<Record<string, Resource>> = {
   },
   "v1/metadata/version": { GET: () => ({ version: kaasVersion, commitId: "kaas" }) },
   "kaas/subjects/*/has/*": { GET: subjectHasSchema },
-  "kaas/revision": { GET: (call) => call.registry.revision },
+  "kaas/revision": {
+    GET(call) {
+      call.require("ClusterAction");
+      return call.registry.revision;
+    },
+  },
   "kaas/scopes": {
     GET: (call) =>
       call.page(
@@ -166,7 +179,8 @@ export async function answerCall(
   });
   const { revision } = registry;
   const answer = await resource[method](call);
-  const lasts = isLookup && !call.flag("fetchMaxId") ? { revision, subjects: [...call.revealed] } : undefined;
+  const isLasting = isLookup && !call.flag("fetchMaxId") && !call.hasSkippedImport;
+  const lasts = isLasting ? { revision, subjects: [...call.revealed] } : undefined;
   return { status: 200, body: typeof answer === "string" ? answer : JSON.stringify(answer), lasts };
 }
 
@@ -195,7 +209,7 @@ function distinct(call: RestCall, items: readonly unknown[]): Promise<string> {
 function describeId(call: RestCall): Promise<string> {
   refuseTagSearch(call);
   const [version] = call.versionsOfId();
-  const maxId = () => call.registry.store.nextId(version.schema.context) - 1;
+  const maxId = () => Math.max(version.schema.id, call.registry.store.nextId(call.subjectParameter.context) - 1);
   return call.describe(version, call.flag("fetchMaxId") ? { maxId: maxId() } : undefined);
 }
 
@@ -211,11 +225,6 @@ async function schemaText(call: RestCall, version: StoredVersion): Promise<strin
   return JSON.parse(await call.describe(version)).schema;
 }
 
-function versionsOfGuid(call: RestCall): StoredVersion[] {
-  const schemas = call.registry.store.schemasWith(call.request.segments[0].toLowerCase());
-  return call.visible(schemas.flatMap(({ versions }) => versions));
-}
-
 function listSubjects(call: RestCall): Promise<string> {
   const { store } = call.registry;
   const isWanted = call.subjectFilter(":*:");
@@ -229,9 +238,12 @@ function listSchemas(call: RestCall): Promise<string> {
   const { store } = call.registry;
   const isWanted = call.subjectFilter("");
   const aliasOf = (scope: string) => store.settingsOf(scope).config?.alias;
+  const targetOf = (scope: string) => referencedSubject(aliasOf(scope)!, scope);
+  const isListed = (scope: string) =>
+    splitSubject(scope).context === splitSubject(targetOf(scope)).context ? call.sees(scope) : isWanted(scope);
   const aliases = Map.groupBy(
-    call.flag("aliases") ? store.scopes.filter((one) => aliasOf(one) && call.sees(one)).sort() : [],
-    (one) => referencedSubject(aliasOf(one)!, one),
+    call.flag("aliases") ? store.scopes.filter((one) => aliasOf(one) && isListed(one)).sort() : [],
+    targetOf,
   );
   const versionsOf = (subject: string) =>
     isWanted(subject) || (aliases.get(subject)?.some(isWanted) && call.sees(subject))
@@ -293,8 +305,13 @@ async function register(call: RestCall): Promise<string> {
     refuseCall("BAD_REQUEST", "kaas does not support forced registration; set the level NONE, or the mode IMPORT");
   }
   // Choosing an ID needs a right on the cluster, because a very high ID would leave no IDs for other subjects.
-  if ((submission.body.id ?? 0) > 0) call.require("AlterConfigs");
-  const { version, isNew } = await call.registry.register(submission);
+  // An imported version also answers for the default context.
+  if ((submission.body.id ?? 0) > 0) {
+    call.require("AlterConfigs");
+    call.subject("Write", true);
+  }
+  const requireLink = (target: string) => call.requireLink(submission.subject, target);
+  const { version, isNew } = await call.registry.register(submission, requireLink);
   if (isNew) {
     call.access.changed("schema registered", {
       subject: version.subject,
@@ -306,9 +323,9 @@ async function register(call: RestCall): Promise<string> {
 }
 
 async function deleteVersions(call: RestCall): Promise<number[]> {
-  const subject = call.subject("Delete");
+  const subject = call.subject("Delete", true);
   const permanent = call.flag("permanent");
-  const versions = await call.registry.delete(subject, call.versionNumber, permanent);
+  const versions = await call.registry.delete(subject, call.versionNumber, permanent, (one) => call.sees(one.subject));
   call.access.changed("schema deleted", { subject, versions: versions.join(), permanent });
   return versions;
 }

@@ -1,4 +1,4 @@
-/** Keeps other web pages away from the console and the registry, including pages that are open in the user's own browser. */
+/** Keeps other web pages away from the console, including pages that are open in the user's own browser. */
 
 import { isForeignHost } from "../../base/ip_address.ts";
 import type { HttpRequest } from "../../base/observability/http_handler.ts";
@@ -31,7 +31,7 @@ export function crossOriginProblem(request: HttpRequest, names: readonly string[
 }
 
 /** Returns whether a browser has sent a request for a page of another origin. */
-export function isFromOtherSite({ headers, url }: HttpRequest): boolean {
+function isFromOtherSite({ headers, url }: HttpRequest): boolean {
   const site = headers.get("sec-fetch-site") ?? "none";
   if (site !== "none") return site !== "same-origin";
   const origin = headers.get("origin");

@@ -30,8 +30,11 @@ export interface EndpointOptions {
   defaultAddress(loginListeners: readonly ListenerSecurity[]): HttpAddress;
   /** Default: {@link FEW_CONNECTIONS}. */
   maxConnections?(): number;
-  /** @param loginListeners the listeners whose ways of authenticating the endpoint accepts */
-  load(loginListeners: readonly ListenerSecurity[]): Promise<Answerer>;
+  /**
+   * @param loginListeners the listeners whose ways of authenticating the endpoint accepts
+   * @param isLocal whether the endpoint listens only on loopback
+   */
+  load(loginListeners: readonly ListenerSecurity[], isLocal: boolean): Promise<Answerer>;
   /** Returns the JSON for an unexpected failure. */
   failureOf(message: string): unknown;
 }
@@ -69,7 +72,7 @@ function listen(options: EndpointOptions, loginListeners: readonly ListenerSecur
     return Response.json(options.failureOf(`${name} failed; see the broker's log`), { status: 500 });
   };
   const answer = async (request: HttpRequest, clientHost: string) =>
-    await (await (answerer ??= options.load(loginListeners))).answer(request, clientHost);
+    await (await (answerer ??= options.load(loginListeners, isLocal))).answer(request, clientHost);
   const limits = { maxConnections, maxWaitMs: MAX_WAIT_MS, reportLimit: broker.reportLimit };
   const serve = (port: number) =>
     serveHttp({ name, clock: systemClock, hostname, port, tls, ...limits, answer, onError });

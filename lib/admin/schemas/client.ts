@@ -7,6 +7,7 @@ import type { ClusterClient } from "../../network/client/cluster_client.ts";
 import { callRegistryRequest, callRegistryResponse } from "../../protocol/messages/schema_registry.ts";
 import {
   CONTENT_TYPE,
+  ignoreMissing,
   MAX_IMPORTS,
   refuseCall,
   type RegisteredSchema,
@@ -118,13 +119,21 @@ export class RegistryClient {
         const key = `${name}\n${subject}\n${version}`;
         if (seen.has(key)) continue;
         if (seen.add(key).size > MAX_IMPORTS) throw new CommandFailure("the schema has too many references");
-        const content = await this.version(subject, version);
+        const content = await this.#referenced(subject, version);
         await visit(content, subject);
         imports.push({ name, text: content.schema });
       }
     };
     await visit(root, root.subject ?? "");
     return { type: root.schemaType ?? "AVRO", text: root.schema, imports };
+  }
+
+  /** Returns the version that a reference names. Whoever makes its subject an alias must not change what it means. */
+  async #referenced(subject: string, version: number): Promise<RegisteredSchema> {
+    const answer = this.version(subject, version);
+    if (await answer.then((one) => (one.subject ?? subject) === subject, () => false)) return answer;
+    const own = await this.ownVersions(subject, true).catch(ignoreMissing);
+    return own?.find((one) => one.version === version) ?? answer;
   }
 
   /** Yields all pages of a list of schemas, which are smaller if the schemas are large. */

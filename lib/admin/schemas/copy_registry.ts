@@ -1,4 +1,10 @@
-/** Copies another registry with its IDs, versions, soft deletions, aliases, configs and modes. A second run adds what is new. */
+/**
+ * Copies another registry with its IDs, versions, soft deletions, aliases, configs and modes.
+ * A second run adds what is new.
+ *
+ * The source's users have chosen its references and aliases, and the copy has an administrator's rights. So those may
+ * lead only to subjects that are copied too.
+ */
 
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
@@ -56,6 +62,8 @@ export async function copyRegistry({ from, to, context = "" }: CopyOptions): Pro
   const setMode = (scope: string, mode: string) =>
     to.call("PUT", restPath`/mode/${targetOf(scope)}?force=true`, { mode });
   const problems: string[] = [];
+  const targets = new Set(Array.from(subjects, targetOf));
+  const leadsOut = (scope: string, link: string) => !targets.has(referencedSubject(link, targetOf(scope)));
 
   // An earlier run may have copied read-only modes, which would reject this run's writes.
   for (const { scope, mode } of settings) if (mode?.startsWith("READONLY")) await setMode(scope, "READWRITE");
@@ -74,12 +82,19 @@ export async function copyRegistry({ from, to, context = "" }: CopyOptions): Pro
     }
   }
   for (const version of versions) {
-    problems.push(...await importVersion(to, { ...version, subject: targetOf(version.subject) }));
+    const copy = { ...version, subject: targetOf(version.subject) };
+    const stray = version.references?.find(({ subject }) => leadsOut(version.subject, subject));
+    if (stray) problems.push(problemOf(copy, `it refers to ${stray.subject}, which is not part of the import`));
+    else problems.push(...await importVersion(to, copy));
   }
   for (const { subject, version } of versions.filter(({ deleted }) => deleted).reverse()) {
     await to.call("DELETE", restPath`/subjects/${targetOf(subject)}/versions/${version}`).catch(ignoreMissing);
   }
-  for (const { scope, config } of settings) problems.push(...await importConfig(to, targetOf(scope), config));
+  for (const { scope, config } of settings) {
+    const isStray = config.alias && leadsOut(scope, config.alias);
+    if (isStray) notes.push(`The alias ${targetOf(scope)} was left out: ${config.alias} is not part of the import.`);
+    problems.push(...await importConfig(to, targetOf(scope), isStray ? { ...config, alias: null } : config));
+  }
   for (const { scope, mode } of settings) {
     if (mode === undefined) continue;
     await setMode(scope, mode);
@@ -190,10 +205,14 @@ async function versionsOfAlias(registry: RegistryClient, subject: string): Promi
 async function versionsOf(registry: RegistryClient, subject: string): Promise<RegisteredSchema[]> {
   const all = await registry.versions(subject, true);
   const live = new Set(await registry.versions(subject).catch(ignoreMissing));
-  return await Array.fromAsync(
-    all,
-    async (number) => ({ ...await registry.version(subject, number), subject, deleted: !live.has(number) }),
-  );
+  return await Array.fromAsync(all, async (number) => {
+    const found = await registry.version(subject, number);
+    // An alias that was set meanwhile would put another subject's schemas under this name, which has other ACLs.
+    if (referencedSubject(found.subject ?? subject, subject) !== subject) {
+      throw new CommandFailure(`the source answers for ${subject} with another subject; run the import again`);
+    }
+    return { ...found, subject, deleted: !live.has(number) };
+  });
 }
 
 function afterTheirReferences(versions: readonly RegisteredSchema[]): RegisteredSchema[] {
@@ -212,6 +231,10 @@ function afterTheirReferences(versions: readonly RegisteredSchema[]): Registered
   return ordered;
 }
 
+function problemOf({ version, subject, id }: RegisteredSchema, reason: string): string {
+  return `version ${version} of ${subject} (ID ${id}): ${reason}`;
+}
+
 /**
  * Registers a version, with its subject temporarily in IMPORT mode. Resolves to the reason if the schema is refused.
  * The former mode is restored, unless it was IMPORT too, which counts as a leftover of an interrupted run.
@@ -225,7 +248,7 @@ async function importVersion(registry: RegistryClient, version: RegisteredSchema
     return [];
   } catch (error) {
     if (!(error instanceof RegistryError)) throw error;
-    const problem = `version ${version.version} of ${version.subject} (ID ${version.id}): ${error.message}`;
+    const problem = problemOf(version, error.message);
     if (error.code === RegistryCode.INVALID_SCHEMA || error.code === RegistryCode.TOO_LARGE) return [problem];
     const isTaken = error.code === RegistryCode.NOT_PERMITTED && error.message.includes("another schema");
     const advice = isTaken ? "; --context NAME keeps the imported IDs apart" : "";

@@ -1,4 +1,4 @@
-/** The schema registry over HTTP: authenticates, refuses cross-site requests, and accounts for the memory of bodies. */
+/** The schema registry over HTTP: authenticates, refuses web pages, and accounts for the memory of bodies. */
 
 import { clientOf, limitReached, runAsClient } from "../../base/client.ts";
 import { isForeignHost } from "../../base/ip_address.ts";
@@ -10,7 +10,6 @@ import type { RunningBroker } from "../../broker/start_broker.ts";
 import type { ListenerSecurity } from "../../config/listener_security.ts";
 import { CONTENT_TYPE, MAX_REQUEST_BYTES, refuseCall, RegistryCode, replyOfRefusal } from "../../registry/api.ts";
 import type { LoginProof } from "../../security/authentication/accounts.ts";
-import { isFromOtherSite } from "../http/browser_guard.ts";
 import { bodyOf } from "../http/request_body.ts";
 import type { RegistrySettings } from "./settings.ts";
 
@@ -19,8 +18,10 @@ const HEADERS = { "content-type": CONTENT_TYPE, "x-content-type-options": "nosni
 const CHALLENGE = { ...HEADERS, "www-authenticate": 'Basic realm="kaas"' };
 /** A page cannot send these content types to another origin without a CORS preflight request. */
 const BODY_TYPE = /^application\/((vnd\.schemaregistry(\.v1)?\+)?json|octet-stream) *(;[^,]*)?$/i;
-/** The names of containers and Services. Public DNS has none of them, so no foreign page can be served under them. */
+/** The names of containers and Services. Public DNS has none of them, but a neighbour on the network can claim any. */
 const PRIVATE_NAME = /^[^.]+$|\.(svc|local|internal|localhost)\.?$/;
+/** The names by which Docker's and Podman's containers reach the loopback address of their host. */
+const CONTAINER_HOST = /^host\.(docker|containers)\.internal$/;
 /** A response up to this length fits the socket's buffer, so it is not charged to its client. */
 const SMALL_TEXT_LENGTH = 4096;
 const ANONYMOUS: LoginProof = { principal: ANONYMOUS_PRINCIPAL };
@@ -28,6 +29,7 @@ const BOUND = "the bound on registry requests";
 
 export class RegistryGateway {
   readonly #hosts: readonly string[];
+  readonly #containerNames: RegExp;
   /** Spares most requests the parsing of their URL. */
   #lastOwnOrigin = "";
 
@@ -36,7 +38,9 @@ export class RegistryGateway {
     private readonly service: SchemaService,
     { hosts, address }: RegistrySettings,
     private readonly loginListeners: readonly ListenerSecurity[],
+    isLocal: boolean,
   ) {
+    this.#containerNames = isLocal ? CONTAINER_HOST : PRIVATE_NAME;
     const own = broker.advertised.map(({ host }) => host);
     this.#hosts = [...hosts, ...own, address?.hostname ?? "localhost"].map((name) => name.toLowerCase());
   }
@@ -50,7 +54,7 @@ export class RegistryGateway {
     const { method, url } = request;
     const pathStart = url.indexOf("/", "https://".length);
     try {
-      if (isFromOtherSite(request)) refuseCall("FOREIGN_ORIGIN", "requests from other sites are refused");
+      if (isFromPage(request)) refuseCall("FOREIGN_ORIGIN", "requests from web pages are refused");
       // The host check prevents DNS rebinding. With authentication it is unnecessary: the attacker has no credentials.
       if (!isSecured) this.#requireOwnHost(url.slice(0, pathStart));
       const proof = isSecured ? await this.#logIn(request, clientHost) : ANONYMOUS;
@@ -77,7 +81,7 @@ export class RegistryGateway {
 
   #requireOwnHost(origin: string): void {
     if (origin === this.#lastOwnOrigin) return;
-    if (isForeignHost(origin, this.#hosts) && !PRIVATE_NAME.test(URL.parse(origin)?.hostname ?? "")) {
+    if (isForeignHost(origin, this.#hosts) && !this.#containerNames.test(URL.parse(origin)?.hostname ?? "")) {
       refuseCall("FOREIGN_ORIGIN", "the registry does not know this host name; allow it with --registry-host");
     }
     this.#lastOwnOrigin = origin;
@@ -109,6 +113,11 @@ export class RegistryGateway {
     if (isTooLarge) limitReached(BOUND);
     return body ?? refuseCall("TOO_LARGE", `the request exceeds ${MAX_REQUEST_BYTES >> 20} MiB, or is too slow`);
   }
+}
+
+/** The registry has no pages, so one that seems to be of its own origin has had its host name pointed here. */
+function isFromPage({ headers }: HttpRequest): boolean {
+  return headers.get("origin") !== null || (headers.get("sec-fetch-site") ?? "none") !== "none";
 }
 
 /** Confluent's client for Node.js sends the same descriptors as that for Python, and counts their messages differently. */

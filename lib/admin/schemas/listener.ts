@@ -36,9 +36,9 @@ export function startRegistry(
       return { hostname: registry.isContainer && shared ? shared : "127.0.0.1", port: REGISTRY_PORT };
     },
     maxConnections: () => Math.max(FEW_CONNECTIONS, broker.descriptors.areScarce ? 0 : affordable),
-    async load(loginListeners) {
+    async load(loginListeners, isLocal) {
       const { RegistryGateway } = await import("./gateway.ts");
-      return new RegistryGateway(broker, await broker.schemas.service(), registry, loginListeners);
+      return new RegistryGateway(broker, await broker.schemas.service(), registry, loginListeners, isLocal);
     },
     failureOf: (message) => ({ error_code: RegistryCode.INTERNAL, message }),
   });

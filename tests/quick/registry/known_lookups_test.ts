@@ -71,7 +71,9 @@ registryTest("A cached GET /schemas/ids/ID reflects deletions, registrations and
   };
   const changes = [
     [() => rest.register("other", '"int"'), "other false"],
-    [() => rest.register(":.old:s", '"long"'), ":.old:s false"],
+    [() => rest.register(":.old:s", '"long"'), "other false"],
+    [() => rest.ok("PUT /mode/:.old:s?force=true", { mode: "IMPORT" }), "other false"],
+    [() => rest.register(":.old:s", '"long"', { id: 1 }), ":.old:s false"],
     [() => rest.register("s", '"int"'), "s false"],
     [() => rest.ok("DELETE /subjects/s"), "s true"],
     [() => rest.ok("PUT /mode/s", { mode: "IMPORT" }), "s true"],

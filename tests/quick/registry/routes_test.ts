@@ -172,8 +172,8 @@ registryTest("A schema context has its own IDs, references and config", async (r
   await rest.ok("POST /contexts/.c/subjects/u/versions", submitted(["A"], uses("A", "s")));
   await rest.is("GET /schemas/ids/1/schema?subject=s", "int");
   await rest.is("GET /schemas/ids/1/schema?subject=:.c:", FIRST);
-  await rest.is("GET /schemas/ids/2/schema?subject=u", ["A"]);
-  await rest.refuses(40403, "GET /schemas/ids/2");
+  await rest.is("GET /schemas/ids/2/schema?subject=:.c:u", ["A"]);
+  for (const query of ["", "?subject=u"]) await rest.refuses(40403, `GET /schemas/ids/2${query}`);
   await rest.is("GET /contexts", [".", ".c"]);
   await rest.is("GET /subjects", [":.c:s", ":.c:u", "s"]);
   await rest.is("GET /contexts/.c/subjects", [":.c:s", ":.c:u"]);

@@ -183,11 +183,11 @@ registryTest("Importing a soft-deleted version restores it, unless the request h
 });
 
 registryTest(
-  "A subject lookup without a context falls back to other contexts, also for references",
+  "A subject lookup without a context falls back to imports in other contexts, also for references",
   async (rest) => {
     const money = record("Money");
-    await rest.register(":.old:money", money);
-    await rest.register(":.old:bill", ["Money"], uses("Money", "money"));
+    await importTo(rest, ":.old:money", money, { id: 1 });
+    await importTo(rest, ":.old:bill", ["Money"], { id: 2, ...uses("Money", "money") });
     assert.equal((await rest.ok("GET /subjects/money/versions/1")).subject, ":.old:money");
     assert.equal((await rest.ok("POST /subjects/bill", submitted(["Money"], uses("Money", "money")))).id, 2);
     await rest.refuses(40401, "GET /subjects/:.:money/versions/1");

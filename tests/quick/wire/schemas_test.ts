@@ -10,7 +10,7 @@ import { buildBatch, type RecordInput } from "../../../lib/protocol/records/reco
 import { MAX_SCHEMAS_PER_BATCH, withSchemaId } from "../../../lib/registry/schema_ids.ts";
 import { WireBroker } from "../../support/brokers/wire_broker.ts";
 import { startCommand } from "../../support/clients/record_commands.ts";
-import { record, Rest, submitted } from "../../support/schemas/rest.ts";
+import { record, Rest, submitted, uses } from "../../support/schemas/rest.ts";
 
 function commandsOf({ broker }: WireBroker) {
   return (line: string, input: unknown = "") =>
@@ -161,6 +161,59 @@ Deno.test("kaas schemas import keeps a Confluent registry's IDs and settings, an
   assert.equal(await rest.register("b", '"long"'), 21);
   Object.assign(answers, { "/subjects/a/versions": [1], "/config/a": {} });
   assert.match(await run().output(), /cannot list the configs and modes of subjects without versions/);
+});
+
+Deno.test("kaas schemas import copies no alias or reference that leads to a subject outside the import", async () => {
+  await using source = await WireBroker.start();
+  await using target = await WireBroker.start();
+  await using endpoint = endpointOf(source);
+  const [from, to] = [source, target].map(({ broker }) => Rest.of(broker));
+  for (const rest of [from, to]) await rest.register("payments", record("Payment"));
+  await from.ok("PUT /config/mine", { alias: ":.:payments", compatibility: "FULL" });
+  const run = () => commandsOf(target)(`schemas import ${endpoint.url} --context old`);
+  assert.match(await run().output(), /The alias :\.old:mine was left out/);
+  await to.is("GET /config/:.old:mine", { compatibilityLevel: "FULL" });
+  await from.register("list", ["Payment"], uses("Payment", ":.:payments"));
+  assert.match((await run().ended).err, /of :\.old:list .* not part of the import/);
+  await to.ok("DELETE /subjects/payments");
+});
+
+Deno.test("kaas schemas import follows no alias, neither here nor one that the source gets meanwhile", async () => {
+  let subject = "mine";
+  await using source = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, ({ url }) => {
+    const answer = {
+      "/subjects": ["mine"],
+      "/subjects/mine/versions": [1],
+      "/subjects/mine/versions/1": submitted('"int"', { subject, version: 1, id: 1 }),
+    }[new URL(url).pathname];
+    return Response.json(answer ?? {}, { status: answer ? 200 : 404 });
+  });
+  await using target = await WireBroker.start();
+  const rest = Rest.of(target.broker);
+  const failure = async () =>
+    (await commandsOf(target)(`schemas import http://127.0.0.1:${source.addr.port}`).ended).err;
+  await rest.ok("PUT /config/mine", { alias: "other" });
+  await rest.ok("PUT /mode/other", { mode: "IMPORT" });
+  assert.match(await failure(), /mine is an alias of other/);
+  await rest.ok("DELETE /config/mine");
+  subject = "salaries";
+  assert.match(await failure(), /answers for mine with another subject/);
+  await rest.is("GET /subjects", []);
+});
+
+Deno.test("kaas consume decodes with the referenced version, even if its subject has become an alias", async () => {
+  await using wire = await WireBroker.start();
+  const rest = Rest.of(wire.broker);
+  const kaas = commandsOf(wire);
+  await rest.register("line", record("Line", { quantity: "int", price: "int" }));
+  await rest.register("swapped", record("Line", { price: "int", quantity: "int" }));
+  await rest.register("orders-value", record("Order", { line: "Line" }), uses("Line", "line"));
+  const value = '{"line":{"quantity":1,"price":60}}';
+  await kaas("produce orders --schema orders-value", value).output();
+  for (const alias of ["swapped", "missing"]) {
+    await rest.ok("PUT /config/line", { alias });
+    assert.equal(await kaas("consume orders").output(), `${value}\n`);
+  }
 });
 
 Deno.test("A topic with schema validation takes only records that name a schema of its subject", async () => {

@@ -34,10 +34,13 @@ Deno.test("An unsecured registry works by default, and withstands cross-site req
     await Rest.at(url, { origin: "http://evil.example" }).refuses(403, "DELETE /subjects/AVRO");
     await Rest.at(url, { "sec-fetch-site": "same-site" }).refuses(403, "GET /subjects");
     await Rest.at(url, { "content-type": "text/plain" }).refuses(415, "POST /subjects/a/versions", submitted('"int"'));
-    for (const host of ["schemas.example", "kafka:8081", "kaas-bootstrap.kaas.svc"]) {
+    // A page whose host name was pointed here is of the same origin.
+    await Rest.at(url, { origin: url }).refuses(403, "DELETE /subjects/AVRO");
+    await Rest.at(url, { "sec-fetch-site": "same-origin" }).refuses(403, "GET /subjects");
+    for (const host of ["schemas.example", "localhost", "host.docker.internal:8081", "host.containers.internal"]) {
       assert.equal(await statusWithHost(await connect(url), host), 200);
     }
-    for (const host of ["evil.example", "svc.evil.example"]) {
+    for (const host of ["evil.example", "evil", "evil.local", "evil.internal", "evil.svc"]) {
       assert.equal(await statusWithHost(await connect(url), host), 403);
     }
   });
@@ -54,7 +57,7 @@ Deno.test("An unsecured registry works by default, and withstands cross-site req
   await t.step("600 concurrent connections are all answered", async () => {
     const sockets: Deno.Conn[] = [];
     while (sockets.length < 600) sockets.push(await connect(url));
-    for (const status of await Promise.all(sockets.map((one) => statusWithHost(one, "kafka")))) {
+    for (const status of await Promise.all(sockets.map((one) => statusWithHost(one, "localhost")))) {
       assert.equal(status, 200);
     }
   });
@@ -79,6 +82,15 @@ Deno.test("An unsecured registry works by default, and withstands cross-site req
     if (Deno.build.os === "linux") await until(() => isIdle(broker.pid()), "the comparison to stop");
   });
   assert.doesNotMatch(broker.logs(), /unexpected failure/);
+});
+
+Deno.test("An unsecured registry beyond loopback answers to the names of containers and Services", async () => {
+  await using broker = await startServed({ flags: ["--node-id=0", "--registry-listen=0.0.0.0:0"] });
+  const statusOf = async (host: string) => await statusWithHost(await connect(broker.registryUrl), host);
+  for (const host of ["kafka:8081", "kaas-bootstrap.kaas.svc", "host.docker.internal"]) {
+    assert.equal(await statusOf(host), 200);
+  }
+  for (const host of ["evil.example", "svc.evil.example"]) assert.equal(await statusOf(host), 403);
 });
 
 Deno.test("A secured registry uses TLS, authenticates Kafka users, checks ACLs per subject, and audits", async () => {
