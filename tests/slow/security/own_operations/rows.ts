@@ -126,7 +126,7 @@ export const API_ROWS: Readonly<Record<string, Rows>> = {
     copies("restored-settings", "orders", { url: null, backup: null, configs }, configures("restored-settings")),
     copies("clone", "clone", { url: null, backup: null, replaces: true }, replaces("clone")),
   ],
-  // The routes have their rows in `tests/slow/registry/http_test.ts`.
+  // The routes have their rows in `http_test.ts` and `tenants_test.ts` of `tests/slow/registry`.
   CallRegistry: [{ input: { method: "GET", path: "/subjects" }, reads: [READ.topic("orders")], shows: /orders-value/ }],
   ForwardRegistryCall: "brokers only",
   ShareState: "brokers only",
