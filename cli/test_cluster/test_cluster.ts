@@ -20,9 +20,6 @@ const DEFAULTS: Settings = {
   "listeners": "PLAINTEXT://127.0.0.1:0",
   "registry.listen": "127.0.0.1:0",
   "group.initial.rebalance.delay.ms": 0,
-  "group.consumer.assignment.interval.ms": 0,
-  "group.share.assignment.interval.ms": 0,
-  "group.streams.assignment.interval.ms": 0,
   // Brokers in one process cannot crash separately, and a busy machine must not make their sessions expire.
   "broker.session.timeout.ms": 60_000,
   "log.dir.ballast.bytes": 0,

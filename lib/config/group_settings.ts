@@ -35,7 +35,8 @@ function withBounds<Type extends string, Name extends string>(
 /** Declares the times that consumer, share and streams groups each have. */
 function timesOf<Type extends string>(type: Type) {
   const assignment =
-    `Minimum interval between assignments of a ${type} group, unless its topics change or a member unsubscribes.`;
+    `Minimum interval between assignments of a ${type} group, unless its topics change or a member unsubscribes. ` +
+    "If unset, it holds only for groups of more than 200 members.";
   const heartbeat = `Heartbeat interval given to the members of a ${type} group.`;
   const session = `A member of a ${type} group is removed if it sends no heartbeat for this long.`;
   const dynamic = { update: "cluster-wide" } as const;
@@ -72,8 +73,7 @@ export const groupBrokerSettings = named({
     3000,
     null,
     "How long the first member of an empty classic group waits for others before the group's first assignment. " +
-      "If unset, a lone member whose topics exist waits 100 ms, and members that start together are gathered " +
-      "until none arrives for a second.",
+      "If unset, a lone member waits 100 ms, and members that start together are gathered until none arrives for a second.",
   ),
   "group.max.session.timeout.ms": int(
     1800000,

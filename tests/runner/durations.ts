@@ -50,6 +50,7 @@ export const CI_FILES: Readonly<Record<string, number>> = {
 
   // Kafka's recorded answers, the executable, the current Java client, and librdkafka.
   "tests/clients/libraries/confluent_test.ts": 23,
+  "tests/clients/libraries/first_programs_test.ts": 20,
   "tests/clients/libraries/kafka_clients_4_4_test.ts": 26,
   "tests/clients/packaging/binary_test.ts": 75,
   "tests/clients/protocol/oracle_test.ts": 238,

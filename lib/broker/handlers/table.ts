@@ -65,6 +65,7 @@ import { findCoordinatorHandler } from "./groups/find_coordinator.ts";
 import { heartbeatHandler } from "./groups/heartbeat.ts";
 import { joinGroupHandler } from "./groups/join_group.ts";
 import { leaveGroupHandler } from "./groups/leave_group.ts";
+import { forwardingLeaves } from "./groups/leaving.ts";
 import { listGroupsHandler } from "./groups/list_groups.ts";
 import { offsetCommitHandler } from "./groups/offset_commit.ts";
 import { offsetDeleteHandler } from "./groups/offset_delete.ts";
@@ -136,7 +137,7 @@ export function handlersOf(broker: Broker): GuardedHandler[] {
     routing(broker, guard(findCoordinatorHandler(broker), perItem)),
     guard(joinGroupHandler(broker), onGroup("Read")),
     guard(heartbeatHandler(broker), onGroup("Read")),
-    guard(leaveGroupHandler(broker), onGroup("Read")),
+    guard(forwardingLeaves(broker, leaveGroupHandler(broker)), onGroup("Read")),
     guard(syncGroupHandler(broker), onGroup("Read")),
     verified(broker, guard(describeGroupsHandler(broker), perItem)),
     verified(broker, guard(listGroupsHandler(broker), perItem)),
@@ -176,14 +177,14 @@ export function handlersOf(broker: Broker): GuardedHandler[] {
     guard(describeDelegationTokenHandler(broker), perItem),
     routing(broker, guard(describeClusterHandler(broker), anyone)),
     guard(brokerHeartbeatHandler(broker), brokersOnly),
-    guard(consumerGroupHeartbeatHandler(broker), onGroup("Read"), perItem),
+    guard(forwardingLeaves(broker, consumerGroupHeartbeatHandler(broker)), onGroup("Read"), perItem),
     verified(broker, guard(consumerGroupDescribeHandler(broker), perItem)),
-    guard(shareGroupHeartbeatHandler(broker), onGroup("Read"), perItem),
+    guard(forwardingLeaves(broker, shareGroupHeartbeatHandler(broker)), onGroup("Read"), perItem),
     verified(broker, guard(shareGroupDescribeHandler(broker), perItem)),
     guard(unregisterBrokerHandler(broker), onCluster("Alter")),
     guard(describeQuorumHandler(broker), onCluster("Describe")),
     guard(updateFeaturesHandler(), onCluster("Alter")),
-    guard(streamsGroupHeartbeatHandler(broker), onGroup("Read"), perItem),
+    guard(forwardingLeaves(broker, streamsGroupHeartbeatHandler(broker)), onGroup("Read"), perItem),
     verified(broker, guard(streamsGroupDescribeHandler(broker), perItem)),
     guard(streamsGroupTopologyDescriptionUpdateHandler(broker), onGroup("Read")),
     verified(broker, guard(describeProducersHandler(broker), perItem)),

@@ -185,9 +185,11 @@ function coordinatorOptions(options: GroupCoordinatorsOptions): Omit<Coordinator
 /** Returns the settings of a type of group, with the overrides of the named group. */
 function membershipSettingsOf(type: ManagedType, config: BrokerConfig, groupId?: string): MembershipSettings {
   const own = groupId === undefined ? undefined : config.groupOverrides.get(groupId);
+  const interval = `${type}.assignment.interval.ms` as const;
   return {
     assignors: config.get(`group.${type}.assignors`),
-    assignmentIntervalMs: groupSettingValue(`${type}.assignment.interval.ms`, own, config),
+    assignmentIntervalMs: groupSettingValue(interval, own, config),
+    isIntervalDefault: !own?.has(interval) && config.layersOf(`group.${interval}`)[0].layer === "default",
     sessionTimeoutMs: groupSettingValue(`${type}.session.timeout.ms`, own, config),
     heartbeatIntervalMs: groupSettingValue(`${type}.heartbeat.interval.ms`, own, config),
     maxSize: config.get(`group.${type}.max.size`),

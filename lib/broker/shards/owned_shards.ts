@@ -68,6 +68,8 @@ export class OwnedShards<C extends Coordinator<Listing>, Listing> {
   readonly #ending = new Map<number, Promise<void>>();
   /** Coordinators that hung while they were stopping. Another broker may own their shards. */
   readonly #abandoned = new WeakSet<C>();
+  /** When each shard was last given up, in monotonic ms. */
+  readonly #resignedMs = new Map<number, number>();
   /** Resolves when the shards with large journals, which load one at a time, have loaded or hang. */
   #largeLoads: Promise<unknown> = Promise.resolve();
 
@@ -98,6 +100,13 @@ export class OwnedShards<C extends Coordinator<Listing>, Listing> {
   /** Returns whether an operation on a shard's files has not returned for the session timeout. */
   isHung(shard: number): boolean {
     return this.options.guardedDisk.isHung(this.options.folderOf(shard));
+  }
+
+  /** Returns whether a shard is loading here, or has been given up within the last `ms`. */
+  isMoving(shard: number, ms: number): boolean {
+    const owned = this.#shards.get(shard);
+    if (owned !== undefined) return owned.availability === ErrorCode.COORDINATOR_LOAD_IN_PROGRESS;
+    return this.options.clock.monotonicMs() < (this.#resignedMs.get(shard) ?? -Infinity) + ms;
   }
 
   /** NONE if {@link list} is complete. */
@@ -143,6 +152,7 @@ export class OwnedShards<C extends Coordinator<Listing>, Listing> {
     this.options.lostFiles.delete(this.options.folderOf(shard));
     const before = this.#ending.get(shard) ?? Promise.resolve();
     if (coordinator === undefined) return before;
+    this.#resignedMs.set(shard, this.options.clock.monotonicMs());
     const stopped = coordinator.stop().catch((error) => {
       if (!(error instanceof DiskError)) return reportError(error);
       const folder = this.options.folderOf(shard);

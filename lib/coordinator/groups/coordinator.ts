@@ -16,7 +16,6 @@ import type { Journal, JournalOptions } from "../../storage/journal/journal.ts";
 import { assignmentBytes, type ClassicGroup } from "./classic/classic_group.ts";
 import { memoryOfClassic } from "./classic/classic_members.ts";
 import type { JoinRequest, LeavingMember, SyncRequest } from "./classic/classic_requests.ts";
-import { KAFKA_DELAY_MS } from "./classic/initial_delay.ts";
 import { type JoinReply, refusedJoin, refusedSync, type SyncReply } from "./classic/replies.ts";
 import { type ConsumerHeartbeat, heartbeatProblem } from "./consumer/consumer_heartbeat.ts";
 import type { CommittedOffsets } from "./durable_offsets.ts";
@@ -54,7 +53,7 @@ import {
 import type { TopicView } from "./membership/topic_view.ts";
 import { membershipRemovals } from "./membership_store.ts";
 import { combineChanges } from "./offset_ledger.ts";
-import { hasMembers, topicsIn } from "./offset_retention.ts";
+import { hasMembers } from "./offset_retention.ts";
 import { type ShareHeartbeat, shareHeartbeatProblem } from "./share/share_group.ts";
 import { ShareTopics } from "./share_topics.ts";
 import {
@@ -199,24 +198,11 @@ export class GroupCoordinator {
         }
         // The group exists from now on, even if this member is refused.
         this.#registry.saveExistence(entry);
-        const awaitsTopic = group.state === "Empty" && this.#subscribesToMissingTopic(request);
-        const initialDelayMs = settings.initialDelayMs ?? (awaitsTopic ? KAFKA_DELAY_MS : null);
-        group.join(request, resolve, { maxSize: settings.maxSize, initialDelayMs }, nowMs);
+        group.join(request, resolve, settings, nowMs);
       });
       if (reply === undefined) return;
       entry.effects.answer(() => resolve(reply), (code) => resolve(refusedJoin(code, reply.memberId)));
     });
-  }
-
-  /** A topic that the user may not describe counts as missing, so that the time of the response does not reveal it. */
-  #subscribesToMissingTopic({ protocolType, user, metadata: { protocols, clientHost } }: JoinRequest): boolean {
-    const { topics } = this.#options;
-    // All protocols of a member name the same topics.
-    const subscribed = topicsIn(protocolType, protocols.slice(0, 1));
-    if (subscribed === "all") return false;
-    const existing = [...subscribed].filter((name) => topics.byName(name) !== undefined);
-    const visible = topics.visible?.(existing, { user, clientHost }) ?? existing;
-    return visible.length < subscribed.size;
   }
 
   sync(groupId: string, request: SyncRequest): Promise<SyncReply> {
@@ -249,21 +235,21 @@ export class GroupCoordinator {
     });
   }
 
-  /** Removes members. Returns one code per member or one for the whole request. */
+  /** Removes members. Once that is durable, returns one code per member or one for the whole request. */
   leave(
     groupId: string,
     members: readonly LeavingMember[],
-  ): ErrorCode | ErrorCode[] {
+  ): ErrorCode | ErrorCode[] | Promise<ErrorCode | ErrorCode[]> {
     const refused = this.#refusalFor(groupId);
     if (refused !== ErrorCode.NONE) return refused;
     const entry = this.#registry.get(groupId);
     if (entry === undefined) return members.map(() => ErrorCode.UNKNOWN_MEMBER_ID);
-    return this.#registry.run(entry, (nowMs, wallMs) => {
+    return this.#registry.runSaved<ErrorCode | ErrorCode[]>(entry, (nowMs, wallMs) => {
       const { group } = entry;
       if (group.type === "classic") return group.leave(members, nowMs, wallMs);
       if (group.type === "consumer") return group.classicMembers.leave(members, wallMs);
       return members.map(() => ErrorCode.UNKNOWN_MEMBER_ID);
-    });
+    }, ErrorCode.COORDINATOR_NOT_AVAILABLE);
   }
 
   /** Handles a ConsumerGroupHeartbeat. @param apiVersion the request version */

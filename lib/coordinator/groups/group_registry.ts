@@ -257,6 +257,7 @@ export class GroupRegistry {
     for (const kept of this.#groups.values()) {
       if (kept instanceof IdleGroup) continue;
       kept.timer?.cancel();
+      if (hasUnsavedRemoval(kept)) kept.effects.save();
       if (kept.group.type === "classic") kept.group.dissolve(ErrorCode.NOT_COORDINATOR);
     }
     await this.#journal?.close();
@@ -277,13 +278,16 @@ export class GroupRegistry {
     const { groupId } = visible;
     const effects: GroupEffects = {
       save: () => {
-        if (entry.group.type === "classic") this.save(entry, [groupEntry(entry.group)]);
+        if (entry.group.type !== "classic") return;
+        entry.group.hasUnsavedRemoval = false;
+        this.save(entry, [groupEntry(entry.group)]);
       },
       answer: (give, refuse) => {
         // The broker's session may have ended while the request waited.
-        if (this.#journal?.isDeposed) refuse(ErrorCode.NOT_COORDINATOR);
-        else if (entry.saving === null) give();
-        else entry.saving.then(give, () => refuse(ErrorCode.COORDINATOR_NOT_AVAILABLE));
+        if (this.#journal?.isDeposed) return refuse(ErrorCode.NOT_COORDINATOR);
+        const saving = this.#savingOf(entry);
+        if (saving === null) give();
+        else saving.then(give, () => refuse(ErrorCode.COORDINATOR_NOT_AVAILABLE));
       },
       resubscribed: (before, after) => {
         if (entry.group.type !== "classic" || entry.offsets.isEmpty) return;
@@ -332,11 +336,26 @@ export class GroupRegistry {
     entry.saving = saving;
     const done = () => {
       this.#waitingBytes -= bytes;
+      if (hasUnsavedRemoval(entry)) entry.effects.save();
       if (entry.saving !== saving) return;
       entry.saving = null;
       this.resized(entry.groupId);
     };
     saving.then(done, done);
+  }
+
+  /** Returns a promise that resolves when all of the group's changes so far are durable; null if they are. */
+  #savingOf(entry: GroupEntry): Promise<unknown> | null {
+    this.#saveRemovals(entry);
+    return hasUnsavedRemoval(entry) ? entry.saving!.then(() => entry.saving) : entry.saving;
+  }
+
+  /**
+   * A classic group is saved as a whole. So the members that leave while a save is in flight share the next one, which
+   * begins when that save ends.
+   */
+  #saveRemovals(entry: GroupEntry): void {
+    if (hasUnsavedRemoval(entry) && entry.saving === null) entry.effects.save();
   }
 
   /** Saves a group that exists only in memory or through its offsets, so that it outlives them. */
@@ -361,7 +380,7 @@ export class GroupRegistry {
   /** Runs `command` and returns its result once its changes are durable, or `refused` if saving fails. */
   runSaved<T>(entry: GroupEntry, command: (nowMs: number, wallMs: number) => T, refused: T): T | Promise<T> {
     const result = this.run(entry, command);
-    return entry.saving === null ? result : entry.saving.then(() => result, () => refused);
+    return this.#savingOf(entry)?.then(() => result, () => refused) ?? result;
   }
 
   /**
@@ -407,6 +426,7 @@ export class GroupRegistry {
 
   /** Saves the changes that the group has accumulated. */
   saveChanges(entry: GroupEntry): void {
+    this.#saveRemovals(entry);
     if (entry.group.type === "classic") return this.save(entry, []);
     const changes = entry.group.takeChanges();
     for (const topics of changes.unsubscribed) entry.departures.record(new Set(topics));
@@ -581,6 +601,10 @@ export class GroupRegistry {
       if (hadReservedIds && isBlank(entry)) void this.delete(entry);
     });
   }
+}
+
+function hasUnsavedRemoval({ group }: GroupEntry): boolean {
+  return group.type === "classic" && group.hasUnsavedRemoval;
 }
 
 function memoryOfWhole({ groupId, group, offsets }: GroupEntry): number {

@@ -23,7 +23,7 @@ export interface StoredGroup {
   readonly leaderId: string | null;
   readonly emptySinceMs: number;
   readonly members: readonly StoredMember[];
-  /** Whether the assignments are out of date, as after a downgrade. */
+  /** Whether the assignments are out of date, as after a member has left. */
   readonly isRebalancing: boolean;
 }
 
@@ -56,8 +56,9 @@ export function groupEntry(group: ClassicGroup): JournalEntry {
     protocolName,
     leaderId,
     emptySinceMs,
-    members: [...group.members.values()],
-    isRebalancing: group.state === "PreparingRebalance",
+    // A new member may not know its id yet. It would join the next coordinator under another, and hold the rebalance up.
+    members: group.members.values().filter(({ isNew }) => !isNew).toArray(),
+    isRebalancing: group.state === "PreparingRebalance" || group.state === "CompletingRebalance",
   });
 }
 

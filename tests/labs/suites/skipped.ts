@@ -18,6 +18,8 @@ export const classicOfLibrdkafka: Readonly<Record<string, string>> = {
   "0132": "it is about the client's own assignors",
 };
 
+const createdAgain =
+  "its check creates the deleted topic again, and kaas shows that at once, but Kafka only the next time";
 const brokenHelper = "its helper getOffsets calls a nil function, whatever the broker does";
 
 /** By the name of the test or subtest. */
@@ -26,6 +28,8 @@ export const skippedOfKafkaGo: Readonly<Record<string, string>> = {
   "TestClientAddPartitionsToTxn": "it skips itself from Kafka 3 on",
   "TestClientInitProducerId": "it skips itself from Kafka 3 on",
   "TestClientTxnOffsetCommit": "it skips itself from Kafka 3 on",
+  "TestConn/test_delete_topics": createdAgain,
+  "TestConn/test_delete_topics_with_an_invalid_topic": createdAgain,
   "TestConn/nettest": "kafka-go's own CI leaves it out, because its deadlines make it fail with Kafka too",
   "TestConsumerGroupWithMissingTopic": "it always skips itself",
   "TestReadTruncatedMessages": "it always skips itself",

@@ -32,13 +32,12 @@ export function joinGroupHandler(
       memberId: "",
       members: [],
     }),
-    handle(request, { apiVersion, clientId, clientHost, principal }) {
+    handle(request, { apiVersion, clientId, clientHost }) {
       const { groupId, memberId, groupInstanceId, protocolType, protocols, sessionTimeoutMs } = request;
       const rebalanceTimeoutMs = apiVersion === 0 ? sessionTimeoutMs : Math.max(0, request.rebalanceTimeoutMs);
       const joining = groups.of(groupId).join(groupId, {
         memberId,
         protocolType,
-        user: principal.name,
         needsKnownId: apiVersion >= KNOWN_ID_SINCE,
         knowsSkipAssignment: apiVersion >= SKIP_ASSIGNMENT_SINCE,
         metadata: {

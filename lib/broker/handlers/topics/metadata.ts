@@ -28,7 +28,7 @@ type MetadataBroker = Pick<
   "clock" | "cluster" | "clusterId" | "config" | "nodeId" | "prompts" | "quotas" | "topics"
 >;
 
-/** How long a response waits to learn whether the volume can hold the name of an auto-created topic. */
+/** How long a response waits for an auto-created topic. After that, the client asks again. */
 const CREATION_TIMEOUT_MS = 1000;
 
 export function metadataHandler(broker: MetadataBroker): CheckingHandler<MetadataRequest, MetadataResponse> {
@@ -128,12 +128,15 @@ function byName(
   if (mayCreate && !allowsCreation(access, name)) return absent(ErrorCode.TOPIC_AUTHORIZATION_FAILED);
   if (topicNameProblem(name) !== null) return absent(ErrorCode.INVALID_TOPIC_EXCEPTION);
   if (!mayCreate || isInternalTopic(name)) return absent(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
-  return autoCreate(broker, name, { access, quota }).then(absent);
+  return autoCreate(broker, name, { access, quota }).then((errorCode) => {
+    const created = broker.topics.readable.get(name);
+    return created === undefined ? absent(errorCode) : known(broker, created);
+  });
 }
 
 /**
- * Creates a topic, and returns the error for the request that has asked for it. As with Kafka, only the client's next
- * request finds the topic.
+ * Creates a topic, and returns the error to answer if it is still missing then. Kafka shows a new topic only to the next
+ * request, which the consumers of KafkaJS and kafka-go never send.
  */
 async function autoCreate(
   broker: MetadataBroker,
@@ -146,10 +149,15 @@ async function autoCreate(
     return ErrorCode.NONE;
   });
   const errorCode = await within(broker.clock, CREATION_TIMEOUT_MS, creating, ErrorCode.REQUEST_TIMED_OUT);
-  const isInvalid = errorCode === ErrorCode.INVALID_TOPIC_EXCEPTION;
-  // Kafka calls a colliding name unknown. A name that the volume cannot hold must fail at once.
-  const collides = broker.topics.namesLike(collisionKey(name)).length > 0;
-  return isInvalid && !collides ? ErrorCode.INVALID_TOPIC_EXCEPTION : ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
+  if (errorCode === ErrorCode.INVALID_TOPIC_EXCEPTION) {
+    // Kafka calls a colliding name unknown. A name that the volume cannot hold must fail at once.
+    const collides = broker.topics.namesLike(collisionKey(name)).length > 0;
+    return collides ? ErrorCode.UNKNOWN_TOPIC_OR_PARTITION : errorCode;
+  }
+  const mayAppear = [ErrorCode.NONE, ErrorCode.REQUEST_TIMED_OUT, ErrorCode.TOPIC_ALREADY_EXISTS].some((one) =>
+    one === errorCode
+  );
+  return mayAppear ? ErrorCode.LEADER_NOT_AVAILABLE : ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
 }
 
 /** Kafka never shows a new topic before it has leaders, and kafka-go would connect to broker -1. */

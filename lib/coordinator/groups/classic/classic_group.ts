@@ -9,6 +9,8 @@
  * - the join phase (a "round") ends when every member has joined or on timeout. Members that did not join are removed,
  *   except static members, which stay until their session expires;
  * - members that have not synced within the rebalance timeout are removed, and a new rebalance starts;
+ * - a member's removal or replacement is saved at once, also during a rebalance. Otherwise the next coordinator would
+ *   wait a whole session timeout for a member that is gone;
  * - a pending JoinGroup or SyncGroup gets exactly one response, even if its member is removed. A waiting member counts
  *   as alive: its session restarts with the response;
  * - the total size of member metadata and of assignments is bounded, regardless of the number of members;
@@ -50,6 +52,8 @@ export class ClassicGroup {
   emptySinceMs: number;
   /** When {@link advance} is due, in monotonic ms. */
   wakeMs = Infinity;
+  /** Whether a member has been removed since the group was last saved. Whoever saves the group clears this. */
+  hasUnsavedRemoval = false;
   /** The elected protocol as each member of the generation sent it, including members that have left since. */
   elected: MemberProtocol[] = [];
   readonly #members = new ClassicMembers();
@@ -291,10 +295,11 @@ export class ClassicGroup {
     this.#members.enter(member);
     if (wasLeader) this.leaderId = newId;
     this.#wakeBy(member.renewSession(nowMs));
-    if (this.state !== "Stable" || this.#members.electProtocol() !== this.protocolName) {
-      return this.#rejoin(member, request, answer, limits, nowMs);
-    }
+    const rebalances = this.state !== "Stable" || this.#members.electProtocol() !== this.protocolName;
+    if (rebalances) this.#startRound(nowMs, this.emptySinceMs);
+    // A coordinator that knew only the old id would fence the member.
     this.effects.save();
+    if (rebalances) return this.#rejoin(member, request, answer, limits, nowMs);
     const reply = joinReplyFor(this, member);
     if (!wasLeader || request.knowsSkipAssignment) {
       return this.#answers.sendJoin(answer, { ...reply, skipAssignment: wasLeader });
@@ -445,6 +450,7 @@ export class ClassicGroup {
     this.#answers.refuseSync(member, ErrorCode.UNKNOWN_MEMBER_ID);
     this.effects.resubscribed(member.metadata.protocols, []);
     this.#members.drop(member);
+    this.hasUnsavedRemoval ||= !member.isNew;
     if (this.leaderId === member.memberId) this.leaderId = this.members.keys().next().value ?? null;
   }
 

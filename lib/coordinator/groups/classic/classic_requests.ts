@@ -21,8 +21,6 @@ export interface JoinRequest {
   readonly memberId: string;
   readonly protocolType: string;
   readonly metadata: MemberMetadata;
-  /** The user whose rights limit which topics the member sees. */
-  readonly user?: string;
   /** Whether a new member must rejoin with the id it is given (KIP-394). */
   readonly needsKnownId: boolean;
   /** Whether the client supports skipping the assignment as leader (KIP-814). */

@@ -4,18 +4,13 @@
  *
  * Without a configured delay, the first is very short, so that a lone member starts at once. If more members start
  * together (a fleet), the second round waits for all of them. A fleet thus takes at most one more generation.
- *
- * A first member that subscribes to a missing topic gets Kafka's default delay instead. A producer that starts with that
- * member can then create the topic in time, whereas kafka-go would keep an empty assignment until the next rebalance.
  */
 
-/** The default of `group.initial.rebalance.delay.ms` in Kafka. */
-export const KAFKA_DELAY_MS = 3000;
 const LONE_MS = 100;
 /** A fleet is complete when no member has arrived for this long. */
 const QUIET_MS = 1000;
-/** A member that arrives this soon after the first one belongs to its fleet. */
-const FLEET_MS = KAFKA_DELAY_MS;
+/** A member that arrives this soon after the first one belongs to its fleet. It is Kafka's default delay. */
+const FLEET_MS = 3000;
 
 /** The delays that follow the arrival of a group's first member. Times are monotonic ms. */
 export class InitialDelay {

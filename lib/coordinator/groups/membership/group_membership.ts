@@ -37,6 +37,8 @@ import { fingerprintOf, type TopicView } from "./topic_view.ts";
 
 /** Approximate memory of an assigned partition. */
 const PARTITION_BYTES = 128;
+/** A group with more members is too costly to assign anew for every join or leave. */
+const LARGE_GROUP = 200;
 
 export type GroupPhase = "Empty" | "NotReady" | "Assigning" | "Reconciling" | "Stable";
 
@@ -61,6 +63,8 @@ export interface MembershipSettings {
   readonly assignors: readonly string[];
   /** Minimum time between two target assignments, unless topics change or a member unsubscribes. */
   readonly assignmentIntervalMs: number;
+  /** Kafka's default interval holds only for large groups: a delayed member is idle until its next heartbeat. */
+  readonly isIntervalDefault: boolean;
   readonly sessionTimeoutMs: number;
   readonly heartbeatIntervalMs: number;
   readonly maxSize: number;
@@ -334,8 +338,9 @@ export abstract class GroupMembership<M extends ClientMetadata = ClientMetadata>
   }
 
   /** Whether a new target assignment has to wait. */
-  protected isEarly({ assignmentIntervalMs }: MembershipSettings, nowMs: number): boolean {
-    return !this.isUrgent && nowMs < this.#assignedAtMs + assignmentIntervalMs;
+  protected isEarly({ assignmentIntervalMs, isIntervalDefault }: MembershipSettings, nowMs: number): boolean {
+    if (this.isUrgent || (isIntervalDefault && this.members.size <= LARGE_GROUP)) return false;
+    return nowMs < this.#assignedAtMs + assignmentIntervalMs;
   }
 
   protected put(member: Member<M>): void {

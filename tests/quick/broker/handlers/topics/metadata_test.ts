@@ -59,15 +59,14 @@ Deno.test("Metadata returns all topics for a null list, and for an empty list on
   });
 });
 
-Deno.test("Metadata auto-creates an unknown topic only if the request allows it, and shows it to the next request", async () => {
+Deno.test("Metadata auto-creates an unknown topic only if the request allows it, and answers with it", async () => {
   await withAdminBroker(async (broker) => {
     const forbidden = await metadata(broker, 4, { topics: named("t"), allowAutoTopicCreation: false });
     assert.equal(forbidden.topics[0].errorCode, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
     assert.equal(broker.topics.get("t"), undefined);
     const allowed = await metadata(broker, 4, { topics: named("t") });
-    assert.equal(allowed.topics[0].errorCode, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
-    const next = await metadata(broker, 4, { topics: named("t") });
-    assert.deepEqual(next.topics[0].partitions.map(({ leaderId }) => leaderId), [0, 0]);
+    assert.equal(allowed.topics[0].errorCode, ErrorCode.NONE);
+    assert.deepEqual(allowed.topics[0].partitions.map(({ leaderId }) => leaderId), [0, 0]);
   }, { settings: { "num.partitions": 2 } });
 });
 
@@ -85,10 +84,10 @@ Deno.test("Metadata creates no topic with auto.create.topics.enable=false", asyn
   }, { settings: { "auto.create.topics.enable": false } });
 });
 
-Deno.test("Concurrent Metadata requests for an unknown topic create it once", async () => {
+Deno.test("Concurrent Metadata requests for an unknown topic create it once, and all succeed", async () => {
   await withAdminBroker(async (broker) => {
     const replies = await Promise.all(Array.from({ length: 8 }, () => metadata(broker, 12, { topics: named("t") })));
-    assert.ok(replies.every(({ topics }) => topics[0].errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION));
+    assert.ok(replies.every(({ topics }) => topics[0].errorCode === ErrorCode.NONE));
     assert.equal(broker.topics.size, 1);
   });
 });
@@ -181,7 +180,6 @@ Deno.test("Metadata reports a deleted topic as unknown at once, and auto-creates
     await broker.topics.delete(first);
     const gone = await metadata(broker, 12, { topics: named("t"), allowAutoTopicCreation: false });
     assert.equal(gone.topics[0].errorCode, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
-    await metadata(broker, 12, { topics: named("t") });
     const again = await metadata(broker, 12, { topics: named("t") });
     assert.equal(again.topics[0].errorCode, ErrorCode.NONE);
     assert.notEqual(again.topics[0].topicId, first.topicId);

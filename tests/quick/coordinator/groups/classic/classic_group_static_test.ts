@@ -154,7 +154,7 @@ Deno.test("LeaveGroup removes a static member by its instance ID, with or withou
 Deno.test("LeaveGroup for several members returns an error code for each", () =>
   withGroups(async (world) => {
     const [one] = await world.stable("g", [{}, { instance: "b" }]);
-    const outcome = world.groups.leave("g", [
+    const outcome = await world.groups.leave("g", [
       { memberId: one.id, groupInstanceId: null },
       { memberId: "", groupInstanceId: "b" },
       { memberId: "nobody", groupInstanceId: null },

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
-import { assignmentIn, membershipOf, subscriptionTo, withGroups } from "../../../../support/groups/group_world.ts";
+import { assignmentIn, membershipOf, withGroups } from "../../../../support/groups/group_world.ts";
 
 const { NONE } = ErrorCode;
 
@@ -179,20 +179,6 @@ Deno.test("Without a configured initial rebalance delay, the first member waits 
     const two = await world.join("g");
     await world.join("g", { id: one.reply.memberId });
     assert.equal(two.reply.generationId, 2);
-  }, { settings: { initialDelayMs: null } }));
-
-Deno.test("The first member waits Kafka's 3 s if one of its topics is missing, or hidden from its user", () =>
-  withGroups(async (world) => {
-    for (const name of ["present", "hidden"]) world.topics.set(name, 1);
-    Object.assign(world.topics, { visible: (names: string[]) => names.filter((name) => name !== "hidden") });
-    const joins = await Array.fromAsync(
-      ["present", "missing", "hidden"],
-      (name) => world.join(name, { protocols: { range: subscriptionTo("present", name) } }),
-    );
-    const waitingAfter = (ms: number) => world.pass(ms).then(() => joins.map(({ isWaiting }) => isWaiting));
-    assert.deepEqual(await waitingAfter(100), [false, true, true]);
-    assert.deepEqual(await waitingAfter(2_800), [false, true, true]);
-    assert.deepEqual(await waitingAfter(100), [false, false, false]);
   }, { settings: { initialDelayMs: null } }));
 
 for (const [gapMs, generationId] of [[50, 1], [900, 2]]) {

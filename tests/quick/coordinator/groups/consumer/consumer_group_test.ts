@@ -210,6 +210,14 @@ test("A consumer group uses the assignor that most members name, or else the fir
   assert.equal(described(world).assignor, "range");
 });
 
+test("The default assignment interval delays a new target only in a group of over 200 members", async (world) => {
+  const consumer = { ...world.settings.consumer, assignmentIntervalMs: 1000, isIntervalDefault: true };
+  world.settings = { ...world.settings, consumer };
+  for (let count = 1; count <= 201; count++) {
+    assert.equal((await join(world, `m${count}`)).memberEpoch === described(world).epoch, count <= 200);
+  }
+});
+
 test("The assignment interval delays a new target for a join or a further topic, but not for a dropped topic", async (world) => {
   world.settings = { ...world.settings, consumer: { ...world.settings.consumer, assignmentIntervalMs: 1000 } };
   await join(world, "m0");
