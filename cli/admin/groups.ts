@@ -65,7 +65,10 @@ Out-of-range offsets are clamped to the start or end of the log. Without --execu
       )
         .argument("<GROUP>", "id of the group")
         .option("--execute", "write the records (default: dry run)")
-        .option("--trust-copies", "if a record is gone, send the dead letter's own key and value, which may be forged")
+        .option(
+          "--trust-copies",
+          "if a record is gone or aborted, send the dead letter's own copy, which may be forged",
+        )
         .addHelpText(
           "after",
           "\nEvery consumer of those topics sees the records again. A second run sends only newer dead letters." +

@@ -30,6 +30,9 @@ const config: Resource = {
       // An alias directs the registrations of others to its target.
       call.require("Write", target);
       call.requireLink(scope, target);
+      // Imported versions answer for the default context, and an alias would put others in their place.
+      const hidesImport = call.registry.store.versionsOf(scope).some(({ isImported }) => isImported);
+      if (hidesImport && splitSubject(scope).context !== DEFAULT_CONTEXT) call.require("AlterConfigs");
     }
     await call.registry.configure(scope, changes);
     call.access.changed("schema config changed", { subject: scope, settings: Object.keys(changes).join() });

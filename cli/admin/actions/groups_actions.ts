@@ -2,18 +2,24 @@
 
 import { type GroupReport, groupReport } from "../../../lib/admin/operations/group_report.ts";
 import { deleteGroup, groupTypes, isShareGroup, listGroups } from "../../../lib/admin/operations/groups.ts";
-import { redrive } from "../../../lib/admin/operations/queues/redrive.ts";
+import { redrive, type RedriveReport } from "../../../lib/admin/operations/queues/redrive.ts";
+import { heldGroupOf } from "../../../lib/admin/operations/queues/redrive_progress.ts";
 import { deleteShareOffsets } from "../../../lib/admin/operations/queues/share_offsets.ts";
+import { shellWord } from "../../../lib/base/advice.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
 import { ErrorCode, errorName } from "../../../lib/base/errors.ts";
+import { offsetsText } from "../../../lib/base/offset_range.ts";
 import type { TopicPartition } from "../../../lib/base/topic_partition.ts";
 import { BrokerRefusal } from "../../../lib/network/client/broker_refusal.ts";
 import { partitionKey } from "../../../lib/partition_state.ts";
 import { offsetDeleteRequest, offsetDeleteResponse } from "../../../lib/protocol/messages/offset_delete.ts";
 import type { CommandContext } from "../../command_context.ts";
+import { printable } from "../../terminal.ts";
 import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
 import { topicsAndPartitions } from "../topic_arguments.ts";
+
+const SHOWN_RANGES = 20;
 
 export async function list(
   context: CommandContext,
@@ -53,7 +59,7 @@ export async function describe(context: CommandContext, groupIds: string[], opti
 }
 
 function reportText({ groupId, type, state, assignor, members, offsets, totalLag }: GroupReport): string {
-  const head = `${groupId}: ${type} group, ${state}${assignor === "" ? "" : `, assignor ${assignor}`}, ` +
+  const head = printable(`${groupId}: ${type} group, ${state}${assignor === "" ? "" : `, assignor ${assignor}`}, `) +
     `${counted(members.length, "member")}, lag ${totalLag}\n`;
   const memberTable = members.length === 0 ? "" : table(
     ["MEMBER", "INSTANCE", "CLIENT", "HOST", "PARTITIONS", ...type === "streams" ? ["TASKS", "STANDBY"] : []],
@@ -181,32 +187,43 @@ export async function redriveDeadLetters(
   const isDryRun = options.execute !== true;
   const trustsCopies = options.trustCopies === true;
   const report = await withCluster(context, options, (client) => redrive(client, groupId, { isDryRun, trustsCopies }));
-  const { deadLetterTopic, sent, sentCopies, heldBack, skipped } = report;
-  printResult(context, options, report, () => {
-    const lines = Object.entries(sent).map(([topic, count]) =>
-      `${counted(count, "record")} ${isDryRun ? "would be sent" : "sent"} back to ${topic}\n`
-    );
-    if (lines.length + heldBack + skipped === 0) {
-      return `${deadLetterTopic} has no new dead letters of group ${groupId}\n`;
+  printResult(context, options, report, () => redriveText(groupId, report, isDryRun));
+  if (report.sentCopies > 0) {
+    const letters = counted(report.sentCopies, "dead letter");
+    context.terminal.err(`Warning: the original of ${letters} is gone, aborted or different. ${forgeryText(report)}\n`);
+  }
+  if (report.skipped === 0) return;
+  throw new CommandFailure(
+    `${counted(report.skipped, "dead letter")} cannot be sent back: the original is gone, aborted or different, or ` +
+      "it is not in a topic that the group reads and you may describe",
+  );
+}
+
+function redriveText(groupId: string, report: RedriveReport, isDryRun: boolean): string {
+  const { deadLetterTopic, sent, originals, skipped, stillSkipped, heldCopies } = report;
+  const lines = Object.entries(sent).map(([topic, count]) =>
+    `${counted(count, "record")} ${isDryRun ? "would be sent" : "sent"} back to ${topic}`
+  );
+  if (lines.length + skipped === 0) lines.push(`${deadLetterTopic} has no new dead letters of group ${groupId}`);
+  else if (isDryRun) {
+    for (const [partition, ranges] of Object.entries(originals)) {
+      const more = ranges.length > SHOWN_RANGES ? ", and more, which --json shows" : "";
+      lines.push(`  ${partition}: ${offsetsText(ranges.slice(0, SHOWN_RANGES))}${more}`);
     }
-    return lines.join("") + (isDryRun ? "nothing was changed: add --execute to apply\n" : "");
-  });
-  const risk = `whoever may write to ${deadLetterTopic} can forge a letter's own copy`;
-  if (sentCopies > 0) {
-    context.terminal.err(`Warning: the original of ${counted(sentCopies, "record")} is gone, and ${risk}.\n`);
+    lines.push("nothing was changed: add --execute to apply");
   }
-  const problems = [];
-  if (skipped > 0) {
-    const letters = counted(skipped, "dead letter");
-    problems.push(`${letters} cannot be sent back: the record is gone, or the group no longer reads its topic`);
+  if (stillSkipped > 0) {
+    const giveUp = `kaas groups delete ${shellWord(heldGroupOf(groupId))}`;
+    lines.push(`Still held back: ${counted(stillSkipped, "earlier dead letter")}. To give up, run: ${giveUp}`);
   }
-  if (heldBack > 0) {
-    const letters = counted(heldBack, "dead letter");
-    problems.push(
-      `the original of ${letters} is gone, aborted or different. --trust-copies sends the copy, but ${risk}`,
-    );
+  if (heldCopies > 0) {
+    lines.push(`--trust-copies sends the own copy of ${counted(heldCopies, "dead letter")}. ${forgeryText(report)}`);
   }
-  failIfAny(problems);
+  return lines.map((line) => `${line}\n`).join("");
+}
+
+function forgeryText({ deadLetterTopic }: RedriveReport): string {
+  return `Whoever may write to ${deadLetterTopic} can forge a copy.`;
 }
 
 function failIfAny(errors: readonly string[]): void {

@@ -70,7 +70,9 @@ export async function undelete(
   );
   if (undeleted.leftGroupCount) {
     const groups = counted(undeleted.leftGroupCount, "group");
-    context.terminal.err(`${newName} lacks the offsets of ${groups} on which you do not have Read.\n`);
+    context.terminal.err(
+      `The offsets of ${groups} are lost: keeping them needs Read on the group and on ${newName}.\n`,
+    );
   }
 }
 

@@ -111,9 +111,16 @@ export async function commitResets(
   groupId: string,
   resets: readonly Omit<Reset, "currentOffset">[],
 ): Promise<void> {
-  if (await isShareGroup(client, groupId)) {
-    return await setStartOffsets(client, groupId, resets.map((one) => ({ ...one, offset: one.newOffset })));
-  }
+  const commit = await isShareGroup(client, groupId) ? setStartOffsets : commitOffsets;
+  await commit(client, groupId, resets.map((one) => ({ ...one, offset: one.newOffset })));
+}
+
+/** Commits offsets of a consumer group without members. Resolves when they are durable. @throws {BrokerRefusal} */
+export async function commitOffsets(
+  client: ClusterClient,
+  groupId: string,
+  offsets: readonly (TopicPartition & { readonly offset: number; readonly metadata?: string })[],
+): Promise<void> {
   const reply = await client.coordinator(
     groupId,
     offsetCommitRequest,
@@ -121,13 +128,13 @@ export async function commitResets(
     {
       groupId,
       memberId: "",
-      topics: [...Map.groupBy(resets, ({ topic }) => topic)].map(([name, partitions]) => ({
+      topics: [...Map.groupBy(offsets, ({ topic }) => topic)].map(([name, partitions]) => ({
         name,
         topicId: "00000000-0000-0000-0000-000000000000",
-        partitions: partitions.map(({ partition, newOffset }) => ({
+        partitions: partitions.map(({ partition, offset, metadata = "" }) => ({
           partitionIndex: partition,
-          committedOffset: newOffset,
-          committedMetadata: "",
+          committedOffset: offset,
+          committedMetadata: metadata,
         })),
       })),
     },

@@ -32,7 +32,7 @@ interface UndeleteReport {
   readonly topicId: string;
   readonly partitions: number;
   readonly retention: RetentionReport;
-  /** The groups whose offsets did not get the new name, because the caller lacks Read on them. Absent before 0.7.0. */
+  /** The groups whose offsets did not get the new name, because the caller may not commit them. Absent before 0.7.0. */
   readonly leftGroupCount?: number;
 }
 

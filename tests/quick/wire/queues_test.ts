@@ -1,7 +1,7 @@
 /** Share groups over real connections, and the commands for them. */
 
 import assert from "node:assert/strict";
-import { WireBroker } from "../../support/brokers/wire_broker.ts";
+import { fetchedValues, WireBroker } from "../../support/brokers/wire_broker.ts";
 import { LooseClient } from "../../support/clients/loose_client.ts";
 import { startCommand } from "../../support/clients/record_commands.ts";
 import { succeeds, transactionalAt } from "../../support/clients/wire_transactions.ts";
@@ -30,17 +30,23 @@ Deno.test("kaas commands consume, describe and reset a share group, and resend i
   await run("admin configs alter --group q --set errors.deadletterqueue.copy.record.enable=true");
   await member.acknowledge([2, 2, "reject"]);
   await hasLag(1);
-  assert.match(await run("admin groups redrive q"), /3 records would be sent back to t/);
+  assert.match(await run("admin groups redrive q"), /3 records would be sent back to t\n +t\/0: offsets 1 to 3/);
   await wire.deleteRecords("t", 3);
   await run(
     "produce dlq.t -H __dlq.errors.group=q -H __dlq.errors.topic=dlq.t -H __dlq.errors.partition=0",
     "forged\n",
   );
   const { code, out, err } = await commandOf(wire)("admin groups redrive q --execute").ended;
-  assert.match(`${code} ${out}${err}`, /^1 1 record sent back to t\n.*2 dead letters cannot.*of 1 dead letter is gone/);
-  assert.match(await run("admin groups redrive q --execute"), /no new dead letters/);
+  assert.match(
+    `${code} ${out}${err}`,
+    /^1 1 record sent back to t\n.*copy of 1 dead letter.*\n.*3 dead letters cannot/,
+  );
+  assert.match(await run("admin groups redrive q --execute"), /no new dead letters.*\nStill held back: 3 earlier/);
   const trusting = await commandOf(wire)("admin groups redrive q --execute --trust-copies").ended;
-  assert.match(`${trusting.code} ${trusting.out}${trusting.err}`, /^0 1 record sent back to t\nWarning: .*forge/);
+  assert.match(
+    `${trusting.code} ${trusting.out}${trusting.err}`,
+    /^0 1 record sent back to t\nStill.* 2 .*\nWarning: .*forge/,
+  );
   assert.match(await run("admin groups redrive q --execute --trust-copies"), /no new dead letters/);
   assert.equal(await run("consume t --share-group q -f %v:%h,"), "e:h=1,d:h=1,c:,");
   await run("admin groups reset-offsets q --all-topics --shift-by -1 --execute");
@@ -70,12 +76,54 @@ Deno.test("A redrive sends only records that their partition has committed, what
   await succeeds(() => producer.produce("t", 0, ["aborted"]));
   for (const offset of [-1, 0, 2, 99]) await forge(offset, "forged");
   for (const value of [null, "aborted"]) await forge(1, value);
-  await forge(0, "real");
+  for (const value of [null, "real"]) await forge(0, value);
   assert.match(await redrive(), /a transaction is open in t\/0/);
   await succeeds(() => producer.end(false));
   await until(async () => (await wire.listOffset("t", -1, { isolationLevel: 1 })).offset === 3, "the marker");
-  assert.match(await redrive(), /^1 record sent back to t\n.*1 dead letter cannot.*of 5 dead letters is gone/);
+  assert.match(await redrive(), /^1 record sent back to t\n.*copy of 5 dead letters.*\n.*6 dead letters cannot/);
   assert.equal(await run("consume t"), "real\nreal\n");
+});
+
+Deno.test("Redrives send each letter once, however its original comes and goes between them", async () => {
+  await using wire = await WireBroker.start({ "errors.deadletterqueue.auto.create.topics.enable": true });
+  const run = (line: string, ...input: string[]) => commandOf(wire)(line, ...input).output();
+  const member = new Sharer(wire.client, await wire.createTopic("t"));
+  const queue = new Queue(() => wire.client);
+  await queue.begin();
+  await queue.configure({
+    "errors.deadletterqueue.topic.name": "dlq.t",
+    "errors.deadletterqueue.copy.record.enable": true,
+  });
+  await run("produce t", "a\nb\nc\nd\n");
+  await member.take();
+  for (const offset of [1, 2, 0, 3]) {
+    await member.acknowledge([offset, offset, "reject"]);
+    const hasLetter = async () => {
+      const consuming = commandOf(wire)("consume dlq.t");
+      await consuming.ended;
+      return consuming.lines().includes("abcd"[offset]);
+    };
+    await until(hasLetter, "the letter");
+  }
+  await member.close();
+  const redrive = async (flags = "") => {
+    const { offset } = await wire.listOffset("t", -1);
+    await commandOf(wire)(`admin groups redrive q --execute${flags}`).ended;
+    return fetchedValues((await wire.fetch("t", Number(offset))).records).join("");
+  };
+  await wire.deleteRecords("t", 1);
+  await run("admin snapshots create without-a");
+  await wire.deleteRecords("t", 2);
+  assert.equal(await redrive(), "cd");
+  await run("admin topics restore t --snapshot without-a --execute");
+  await wire.opened("t");
+  assert.equal(await redrive(), "b");
+  await wire.deleteRecords("t", 4);
+  assert.deepEqual([await redrive(), await redrive(" --trust-copies"), await redrive(" --trust-copies")], [
+    "",
+    "a",
+    "",
+  ]);
 });
 
 Deno.test("A disconnect releases a share consumer's locks, and consumer_byte_rate throttles ShareFetch", async () => {

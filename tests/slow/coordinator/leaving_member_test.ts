@@ -49,11 +49,10 @@ Deno.test("A leave reaches a group's new coordinator through the former one, and
   await cluster.add();
   await adminText(`drain ${controllerId} --bootstrap ${cluster.brokers[0].bootstrap}`);
 
-  const leaving = Object.entries(groups).map(async ([groupId, [, , api]]) => {
+  for (const [groupId, [, , api]] of Object.entries(groups)) {
     const request = { groupId, memberId: memberIds.get(groupId), memberEpoch: -1 };
-    return (await former.call(api, request, api === "LeaveGroup" ? 2 : undefined)).errorCode;
-  });
-  assert.deepEqual(await Promise.all(leaving), [0, 0, 0, 0]);
+    assert.equal((await former.call(api, request, api === "LeaveGroup" ? 2 : undefined)).errorCode, 0, groupId);
+  }
   await cluster.brokers[1].kill();
   await cluster.brokers[1].restart();
   using present = await LooseClient.connect(cluster.brokers[1].port);

@@ -153,8 +153,11 @@ for (const [own, other] of [[".", ".lab"], [".shop", "."]]) {
 }
 
 Deno.test("Only the imported versions of a context answer for the default one, to those who may see them", async () => {
-  await using served = await startWithUsers({ narrow: ["--topic orders --prefix --read"] });
-  const { broker, users: { root, narrow } } = served;
+  await using served = await startWithUsers({
+    narrow: ["--topic orders --prefix --read"],
+    tenant: ["--topic :.old: --prefix --operation All"],
+  });
+  const { broker, users: { root, narrow, tenant } } = served;
   await root.register("orders-value", ORDER);
   await root.ok("PUT /mode/:.old:", { mode: "IMPORT" });
   const { guid } = await root.ok("POST /subjects/:.old:orders-copy-value/versions", submitted(SWAPPED, { id: 1 }));
@@ -169,6 +172,8 @@ Deno.test("Only the imported versions of a context answer for the default one, t
   await root.refuses(40403, "GET /schemas/ids/2?subject=orders-copy-value");
   await root.refuses(40401, "POST /subjects/orders-copy-value", submitted(later));
   await narrow.is(byId, ORDER);
+  await tenant.refuses(40301, "PUT /config/:.old:orders-copy-value", { alias: "orders-later" }, /on the cluster/);
+  await tenant.ok("PUT /config/:.old:short", { alias: "orders-later" });
   // The broker has not cached that answer.
   await broker.admin("acls allow narrow --topic :.old: --prefix --read");
   await until(async () => (await narrow.call("GET /subjects/:.old:orders-later/versions")).status === 200, "the ACL");

@@ -4,14 +4,12 @@
  * Whoever may write to the dead-letter topic can forge a letter, and the caller's rights would deliver it. So a letter
  * counts only as a pointer to a committed record, in a partition that the group reads. A letter's own key and value are
  * sent only on request.
- *
- * Progress is kept as the start offsets of two share groups, because those never expire: `GROUP.redrive` is behind the
- * letters that were seen, and `GROUP.redrive.copies` is at the first letter whose copy was held back.
  */
 
 import { Buffer } from "node:buffer";
 import { systemRandom } from "../../../base/clock.ts";
 import { CommandFailure } from "../../../base/command_errors.ts";
+import { type OffsetRange, union } from "../../../base/offset_range.ts";
 import type { TopicPartition } from "../../../base/topic_partition.ts";
 import { ClusterClient } from "../../../network/client/cluster_client.ts";
 import { Leaders } from "../../../network/client/leaders.ts";
@@ -21,31 +19,32 @@ import { type NewRecord, RecordWriter } from "../../../network/client/record_wri
 import { partitionKey } from "../../../partition_state.ts";
 import { DEAD_LETTER_HEADERS } from "../../../protocol/records/dead_letter.ts";
 import { describeConfigs, ResourceType } from "../configs.ts";
-import { setStartOffsets, sharePositions } from "./share_offsets.ts";
+import { type Outcome, type Position, RedriveProgress } from "./redrive_progress.ts";
+import { sharePositions } from "./share_offsets.ts";
 
 export interface RedriveReport {
   readonly deadLetterTopic: string;
   /** Records by topic. */
   readonly sent: Readonly<Record<string, number>>;
-  /** How many of the sent records are a letter's own copy. */
+  /** By `TOPIC/PARTITION`: the offsets of the originals that are among them. */
+  readonly originals: Readonly<Record<string, readonly OffsetRange[]>>;
+  /** How many of them are a letter's own copy. */
   readonly sentCopies: number;
-  /** The number of letters whose original is gone, and whose own copy was not asked for. */
-  readonly heldBack: number;
   /**
-   * The number of letters that cannot be sent back: either the original is gone and the letter has no copy of it, or
-   * the group does not read the record's partition.
+   * The number of new letters that are held back: their original is gone, was aborted or differs from their copy, or it
+   * is not in a partition that the group reads and the caller may describe. Later calls try them again.
    */
   readonly skipped: number;
+  /** The number of letters that an earlier call has held back, and this one too. */
+  readonly stillSkipped: number;
+  /** How many of all those have a copy that {@link RedriveOptions.trustsCopies} would send. */
+  readonly heldCopies: number;
 }
 
 export interface RedriveOptions {
   readonly isDryRun: boolean;
   /** Whether a letter's own key and value are sent if its original is gone. */
   readonly trustsCopies: boolean;
-}
-
-interface Position extends TopicPartition {
-  readonly offset: number;
 }
 
 /** A dead letter, and where its record was. */
@@ -55,8 +54,6 @@ interface Letter extends Position {
 }
 
 const LETTERS_AT_ONCE = 500;
-/** As a start offset, this makes a share group forget its position. */
-const NO_OFFSET = -1;
 const READ_COMMITTED = 1;
 /** How far a producer's clock may be ahead: the default of `message.timestamp.after.max.ms`. */
 const MAX_SKEW_MS = 3_600_000;
@@ -72,70 +69,85 @@ export async function redrive(
 ): Promise<RedriveReport> {
   const leaders = client.leaders();
   const deadLetterTopic = await deadLetterTopicOf(client, groupId);
-  const sources = await startOffsetsOf(client, groupId);
+  const sources = new Set((await sharePositions(client, groupId)).map(partitionKey));
   if (sources.size === 0) throw new CommandFailure(`share group ${groupId} reads no topic that this user may describe`);
-  const seenId = `${groupId}.redrive`;
-  const heldId = `${groupId}.redrive.copies`;
-  const seen = await startOffsetsOf(client, seenId);
-  const held = await startOffsetsOf(client, heldId);
-  const save = async (id: string, positions: readonly Position[]) => {
-    if (!isDryRun && positions.length > 0) await setStartOffsets(client, id, positions);
-  };
-  const rereads = (key: TopicPartition) => trustsCopies && held.has(partitionKey(key));
-  const startOf = (key: TopicPartition) => {
-    const firstUnseen = seen.get(partitionKey(key)) ?? 0;
-    return rereads(key) ? Math.min(firstUnseen, held.get(partitionKey(key))!) : firstUnseen;
-  };
-  const isUnseen = (at: Position) => !rereads(at) || at.offset >= (seen.get(partitionKey(at)) ?? 0);
-
-  const reader = new RecordReader(leaders, "read_committed");
+  const progress = await RedriveProgress.load(client, groupId, deadLetterTopic);
   const partitions = await leaders.partitionsOf(deadLetterTopic);
-  await reader.assign(partitions.map((key) => ({ ...key, offset: startOf(key) })), "start", "end");
-  const remember = () => save(seenId, reader.ranges.filter(isUnseen));
+  const ends = await offsetsAt(leaders, partitions, LATEST);
+  for (const [at, key] of partitions.entries()) progress.endsAt({ ...key, offset: ends[at] });
+  const reader = new RecordReader(leaders, "read_committed");
+  await reader.assign(partitions.map((key) => ({ ...key, offset: progress.startOf(key) })), "start", "end");
+  const remember = () => isDryRun || progress.save(reader.ranges);
+
   const writers = new Map<string, RecordWriter>();
-  const sent = new Map<string, number>();
-  const counts = { sentCopies: 0, heldBack: 0, skipped: 0 };
+  const tally = new Tally();
   // Progress is also saved before the first poll, so that a missing permission fails before anything is sent.
   for (await remember(); !reader.isDone; await remember()) {
     const letters = Iterator.from(await reader.poll()).take(LETTERS_AT_ONCE).map(letterOf)
       .filter((one) => one.groupId === groupId).toArray();
-    const readable = new Set(letters.filter((one) => sources.has(partitionKey(one))));
-    const originals = await originalsOf(leaders, readable);
+    const pending = letters.filter(({ copy }) => progress.stateOf(copy) !== "sent");
+    const originals = await originalsOf(leaders, pending.filter((one) => sources.has(partitionKey(one))));
     const records: (NewRecord & TopicPartition)[] = [];
-    const newlyHeld: Position[] = [];
-    for (const letter of letters) {
+    const held = new Set<Letter>();
+    for (const letter of pending) {
       const { topic, partition, copy } = letter;
       const original = originals.get(letter);
-      // A letter is read a second time only for the copy that was held back.
-      const isNew = isUnseen(copy);
+      const isCopyUsable = hasCopy(letter) && sources.has(partitionKey(letter));
       if (original !== undefined) {
         const { key, value, headers } = original;
-        if (isNew) records.push({ topic, partition, key, value, headers });
-      } else if (!readable.has(letter) || !hasCopy(letter)) {
-        if (isNew) counts.skipped++;
-      } else if (trustsCopies) {
-        counts.sentCopies++;
+        if (tally.addOriginal(letter)) records.push({ topic, partition, key, value, headers });
+      } else if (isCopyUsable && trustsCopies) {
+        tally.addCopy(letter);
         records.push({ topic, partition, key: copy.key, value: copy.value });
       } else {
-        counts.heldBack++;
-        if (!held.has(partitionKey(copy))) newlyHeld.push(copy);
-        held.set(partitionKey(copy), copy.offset);
+        tally.addHeld({ isNew: progress.stateOf(copy) === "new", isCopyUsable });
+        held.add(letter);
       }
     }
-    await save(heldId, newlyHeld);
-    for (const [topic, some] of Map.groupBy(records, ({ topic }) => topic)) {
+    progress.record(letters.map((one): Outcome => ({ ...one.copy, isHeld: held.has(one) })));
+    for (const [topic, some] of Map.groupBy(isDryRun ? [] : records, ({ topic }) => topic)) {
       if (!writers.has(topic)) writers.set(topic, new RecordWriter(leaders, systemRandom, topic));
-      if (!isDryRun) await writers.get(topic)!.write(some);
-      sent.set(topic, (sent.get(topic) ?? 0) + some.length);
+      await writers.get(topic)!.write(some);
     }
   }
-  if (trustsCopies && held.size > 0) await save(heldId, partitions.map((key) => ({ ...key, offset: NO_OFFSET })));
-  return { deadLetterTopic, sent: Object.fromEntries(sent), ...counts };
+  return { deadLetterTopic, ...tally.report() };
 }
 
-/** Returns a share group's start offsets by `TOPIC/PARTITION`. */
-async function startOffsetsOf(client: ClusterClient, groupId: string): Promise<Map<string, number>> {
-  return new Map((await sharePositions(client, groupId)).map((one) => [partitionKey(one), one.offset]));
+/** Counts what one call sends and holds back. */
+class Tally {
+  readonly #sent = new Map<string, number>();
+  readonly #originals = new Map<string, Set<number>>();
+  readonly #counts = { sentCopies: 0, skipped: 0, stillSkipped: 0, heldCopies: 0 };
+
+  /** Returns false if another letter has pointed to the same record, which is sent only once. */
+  addOriginal(letter: Letter): boolean {
+    const offsets = this.#originals.get(partitionKey(letter)) ?? new Set<number>();
+    if (offsets.has(letter.offset)) return false;
+    this.#originals.set(partitionKey(letter), offsets.add(letter.offset));
+    this.#addSent(letter);
+    return true;
+  }
+
+  addCopy(letter: Letter): void {
+    this.#counts.sentCopies++;
+    this.#addSent(letter);
+  }
+
+  addHeld({ isNew, isCopyUsable }: { readonly isNew: boolean; readonly isCopyUsable: boolean }): void {
+    this.#counts[isNew ? "skipped" : "stillSkipped"]++;
+    if (isCopyUsable) this.#counts.heldCopies++;
+  }
+
+  report(): Omit<RedriveReport, "deadLetterTopic"> {
+    const rangesOf = (offsets: Set<number>) =>
+      union(Array.from(offsets, (firstOffset) => ({ firstOffset, endOffset: firstOffset + 1 })));
+    const originals = Array.from(this.#originals, ([key, offsets]) => [key, rangesOf(offsets)]);
+    return { sent: Object.fromEntries(this.#sent), originals: Object.fromEntries(originals), ...this.#counts };
+  }
+
+  #addSent({ topic }: Letter): void {
+    this.#sent.set(topic, (this.#sent.get(topic) ?? 0) + 1);
+  }
 }
 
 async function deadLetterTopicOf(client: ClusterClient, groupId: string): Promise<string> {

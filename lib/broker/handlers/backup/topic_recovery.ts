@@ -74,7 +74,8 @@ export const mayRestore: AccessRule<ValueOf<typeof restoreTopicRequest>> = (acce
 /** A clone takes a snapshot, which briefly holds all coordinators, or reads records that may have been deleted since. */
 export const mayClone: AccessRule<ValueOf<typeof cloneTopicRequest>> = (access, params) => {
   const refusal = access.check("Alter", "cluster") || checkCopy(access, params) ||
-    (params.topic === params.newName ? checkDeletion(access, params.topic) : ErrorCode.NONE);
+    (params.topic === params.newName ? checkDeletion(access, params.topic) : ErrorCode.NONE) ||
+    (params.groups.length > 0 ? access.check("Read", "topic", params.newName) : ErrorCode.NONE);
   if (refusal !== ErrorCode.NONE) return refusal;
   if (params.groups.length > MAX_GROUPS) return ErrorCode.INVALID_REQUEST;
   return params.groups.every((id) => access.allows("Read", "group", id))
@@ -110,8 +111,10 @@ export function purgeTopicHandler(broker: Broker) {
 
 export function undeleteTopicHandler(broker: Broker) {
   return jobHandler(broker, undeleteTopicRequest, undeleteTopicResponse, async (params, access, progress) => {
-    // Offsets under another name are new commits of their groups, for which OffsetCommit needs Read.
-    const movesGroup = (id: string) => params.topic === params.newName || access.sees("group", id, "Read");
+    // Offsets under another name are new commits, for which OffsetCommit needs Read on the group and the topic.
+    const movesGroup = (id: string) =>
+      params.topic === params.newName ||
+      (access.sees("group", id, "Read") && access.sees("topic", params.newName, "Read"));
     const undeleted = await broker.recovery.undelete({ ...params, movesGroup }, progress);
     const { name, topicId, partitionCount, retention, leftGroupCount } = undeleted;
     access.changed("topic undeleted", { topic: name, from: params.topic, replaces: params.replaces });

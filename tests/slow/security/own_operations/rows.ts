@@ -26,6 +26,7 @@ const WRITE = {
   partitions: on("topic", "Alter"),
   settings: on("topic", "AlterConfigs"),
   offsets: on("group", "Read"),
+  offsetsIn: on("topic", "Read"),
   groupDeletion: on("group", "Delete"),
   transaction: on("transactionalId", "Write"),
   cluster: on("cluster", "Alter"),
@@ -86,7 +87,9 @@ export const API_ROWS: Readonly<Record<string, Rows>> = {
   CloneTopic: [
     copies("clone", "orders", {}, administers),
     copies("clone-settings", "orders", { configs }, configures("clone-settings")),
-    copies("clone-offsets", "orders", { groups: ["billing"] }, { writes: [WRITE.cluster(), WRITE.offsets("billing")] }),
+    copies("clone-offsets", "orders", { groups: ["billing"] }, {
+      writes: [WRITE.cluster(), WRITE.offsets("billing"), WRITE.offsetsIn("clone-offsets")],
+    }),
     copies("clone", "clone", { timeMs: 2 ** 45 }, replaces("clone")),
     {
       ...copies("orders", "orders", { snapshot: "api" }, replaces("orders")),
@@ -184,8 +187,7 @@ export const CONSOLE_ROWS: Readonly<Record<keyof Operations | "search", readonly
   }],
   resetOffsets: [{
     input: { group: "billing", offsets: [{ ...orders, partition: 0, newOffset: 0 }] },
-    reads: [READ.records("orders")],
-    writes: [WRITE.offsets("billing")],
+    writes: [WRITE.offsets("billing"), WRITE.offsetsIn("orders")],
   }],
   deleteGroup: [{ input: { group: "billing" }, writes: [WRITE.groupDeletion("billing")] }],
 

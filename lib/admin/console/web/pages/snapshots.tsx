@@ -91,8 +91,8 @@ function DeletedTopics() {
             change("undeleteTopic", { topic, topicId, newName, settings: settingsOf(settings) })}
         >
           <p>
-            The topic comes back with its messages, its settings and its groups' offsets. Under another name, only the
-            groups on which you have Read keep their offsets.
+            The topic comes back with its messages, its settings and its groups' offsets. Under another name, a group's
+            offsets are lost unless you have Read on the group and on that name.
           </p>
           <Field label="Name" name="newName" defaultValue={topic} required />
           <RestoredSettings />
