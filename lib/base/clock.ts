@@ -77,6 +77,15 @@ export function repeat(clock: Clock, intervalMs: Interval, run: () => unknown): 
   return repeating((ms, fire) => clock.schedule(ms, fire), intervalMs, run);
 }
 
+/** When periodic work first runs, unless its interval is shorter. A process may restart more often than that interval. */
+export const FIRST_RUN_MS = 60_000;
+
+/** Returns an interval for {@link repeat} whose first wait is at most {@link FIRST_RUN_MS}. */
+export function soonThen(intervalMs: () => number): Interval {
+  let waits = 0;
+  return () => waits++ === 0 ? Math.min(FIRST_RUN_MS, intervalMs()) : intervalMs();
+}
+
 /** Like {@link repeat}, at the multiples of `intervalMs`; see {@link atNextTick}. */
 export function onTicks(clock: Clock, intervalMs: Interval, run: () => unknown): Timer {
   return repeating((ms, fire) => atNextTick(clock, ms, fire), intervalMs, run);

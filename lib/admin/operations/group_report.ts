@@ -3,7 +3,7 @@
 import type { Int64 } from "../../base/int64.ts";
 import type { TopicPartition } from "../../base/topic_partition.ts";
 import type { ClusterClient } from "../../network/client/cluster_client.ts";
-import { LATEST, offsetsAt } from "../../network/client/offsets.ts";
+import { EARLIEST, LATEST, offsetsAt } from "../../network/client/offsets.ts";
 import { parsePartitionKey, partitionKey } from "../../partition_state.ts";
 import { committedOffsets, type DescribedGroup, describeGroup } from "./groups.ts";
 import { existingPartitions } from "./partitions.ts";
@@ -38,27 +38,30 @@ export async function groupReport(client: ClusterClient, groupId: string): Promi
   const committed = new Map(positions.map((one) => [partitionKey(one), one]));
   const keys = [...new Set([...committed.keys(), ...owners.keys()])].flatMap((key) => parsePartitionKey(key) ?? [])
     .sort(byKey);
-  const ends = await endsOf(client, keys);
+  const existing = await existingPartitions(client, keys);
+  const starts = await offsetsByKey(client, existing, EARLIEST);
+  const ends = await offsetsByKey(client, existing, LATEST);
   const behind = await secondsBehind(client, [...committed.values()]);
   const offsets = keys.map((key) => {
     const commit = committed.get(partitionKey(key));
     const currentOffset = commit?.offset ?? null;
     const lagSeconds = (commit && behind.get(commit)) ?? null;
     const logEndOffset = ends.get(partitionKey(key)) ?? null;
+    // Retention may have deleted records that the group has not read.
+    const firstUnread = Math.max(Number(currentOffset), starts.get(partitionKey(key)) ?? 0);
     const lag = currentOffset === null || logEndOffset === null
       ? null
-      : commit?.lag ?? Math.max(0, logEndOffset - Number(currentOffset));
+      : commit?.lag ?? Math.max(0, logEndOffset - firstUnread);
     const memberId = isShared ? null : owners.get(partitionKey(key)) ?? null;
     return { ...key, currentOffset, logEndOffset, lag, lagSeconds, memberId, backlog: commit?.backlog };
   });
   return { ...group, offsets, totalLag: offsets.reduce((sum, { lag }) => sum + (lag ?? 0), 0) };
 }
 
-/** Returns the log end offsets of the partitions that exist. */
-async function endsOf(client: ClusterClient, keys: readonly TopicPartition[]): Promise<Map<string, number>> {
-  const asked = await existingPartitions(client, keys);
-  const ends = await offsetsAt(client.leaders(), asked, LATEST);
-  return new Map(asked.map((key, at) => [partitionKey(key), ends[at]]));
+/** Returns what ListOffsets answers for a timestamp, by `TOPIC/PARTITION`. */
+async function offsetsByKey(client: ClusterClient, keys: readonly TopicPartition[], timestamp: number) {
+  const offsets = await offsetsAt(client.leaders(), keys, timestamp);
+  return new Map(keys.map((key, at) => [partitionKey(key), offsets[at]]));
 }
 
 function byKey(a: TopicPartition, b: TopicPartition): number {

@@ -85,7 +85,7 @@ export class GroupLag {
     );
     yield gauge(
       "kafka_consumergroup_lag",
-      "Consumer lag: the number of offsets between the group's offset and the high watermark.",
+      "Consumer lag: the offsets from the group's offset, or from the log start if that is later, to the high watermark.",
       ({ lag }) => lag < 0 ? null : lag,
     );
     yield gauge(

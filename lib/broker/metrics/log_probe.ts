@@ -89,11 +89,11 @@ export class LogProbe {
     waiting.length = 0;
     if (failures.length > 0) reportError(failures[0]);
     return led.map((partition, at) => {
-      const end = partition && this.extentOf(partition)?.highWatermark;
+      const extent = partition && this.extentOf(partition);
       const { offset } = positions[at];
       // A group beyond the end has not caught up: it gets OFFSET_OUT_OF_RANGE.
-      const isValid = end !== undefined && offset >= 0 && offset <= end;
-      return isValid ? { lag: end - offset, lagMs: ages[at] ?? -1 } : UNKNOWN_LAG;
+      if (extent === undefined || offset < 0 || offset > extent.highWatermark) return UNKNOWN_LAG;
+      return { lag: extent.highWatermark - Math.max(offset, extent.logStartOffset), lagMs: ages[at] ?? -1 };
     });
   }
 

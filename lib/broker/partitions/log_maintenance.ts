@@ -11,7 +11,15 @@
  * - A failure is logged and retried in the next round. Other partitions are not affected.
  */
 
-import { type Clock, finishesWithin, type Random, sleep, whenSettled, yieldToEventLoop } from "../../base/clock.ts";
+import {
+  type Clock,
+  finishesWithin,
+  FIRST_RUN_MS,
+  type Random,
+  sleep,
+  whenSettled,
+  yieldToEventLoop,
+} from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
 import type { Session } from "../../cluster/membership/session.ts";
@@ -46,6 +54,8 @@ export interface LogMaintenanceOptions {
 /** Partitions checked between yields to the event loop: checking an open log may involve no I/O. */
 const CHECKS_PER_TURN = 256;
 
+/** Kafka's `log.initial.task.delay.ms`. Operators restart with a shorter retention when a volume fills up. */
+const FIRST_RETENTION_MS = 30_000;
 /** Interval between additional retention checks while a data folder is full. */
 const WHEN_FULL_INTERVAL_MS = 5000;
 /** The partitions of a topic share one read of its settings for this long. */
@@ -73,11 +83,15 @@ export class LogMaintenance {
     this.#dueTimes = new DueTimes(options.disk, options.clock);
   }
 
-  /** Starts the loops. The first check runs after one interval. */
+  /** Starts the loops. Each first runs soon, whatever its interval, and retention before the others. */
   start(): void {
     const { config } = this.#options;
     this.#loops = Promise.all([
-      this.#repeat(() => config.get("log.retention.check.interval.ms"), () => this.enforceRetention()),
+      this.#repeat(
+        () => config.get("log.retention.check.interval.ms"),
+        () => this.enforceRetention(),
+        FIRST_RETENTION_MS,
+      ),
       this.#repeat(() => config.get("log.verification.backoff.ms"), () => this.verify()),
       this.#repeat(() => WHEN_FULL_INTERVAL_MS, async () => {
         if (this.#options.isFull?.()) await this.enforceRetention();
@@ -277,8 +291,8 @@ export class LogMaintenance {
     return !this.#stopping.signal.aborted && this.#options.session.isValid();
   }
 
-  async #repeat(pauseMs: () => number, run: () => Promise<void>): Promise<void> {
-    while (await this.#pause(pauseMs)) {
+  async #repeat(pauseMs: () => number, run: () => Promise<void>, firstMs = FIRST_RUN_MS): Promise<void> {
+    for (let maxMs = firstMs; await this.#pause(() => Math.min(maxMs, pauseMs())); maxMs = Infinity) {
       await run().catch((error) => this.#options.logger.error("log maintenance failed", { error: errorText(error) }));
     }
   }

@@ -10,7 +10,7 @@
  */
 
 import { createClaim } from "../../volume/disk/claim.ts";
-import { type Disk, ignoreNotFound } from "../../volume/disk/disk.ts";
+import { type Disk, type Entry, ignoreNotFound } from "../../volume/disk/disk.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
 
 /**
@@ -18,6 +18,17 @@ import { createMarker } from "../../volume/disk/marker_file.ts";
  * number. Later versions ignore the claim.
  */
 const LOCK_OUT_EPOCH = 2 ** 53;
+
+/** Returns the highest epoch that is claimed in a listing, by the name of the lease. */
+export function highestClaims(entries: readonly Entry[]): Map<string, number> {
+  const claims = new Map<string, number>();
+  for (const { name } of entries) {
+    const [, lease, epoch] = /^(.+)\.(\d+)$/.exec(name) ?? [];
+    if (lease === undefined || Number(epoch) === LOCK_OUT_EPOCH) continue;
+    claims.set(lease, Math.max(Number(epoch), claims.get(lease) ?? 0));
+  }
+  return claims;
+}
 
 /** The marks of one lease. Every method throws `DiskError`. */
 export class LeaseMarks {

@@ -6,6 +6,7 @@
  *   process is known to have died, or the wait after its revocation is over.
  * - Unobserved time does not count: after a gap in polling, every lease gets its full duration again.
  * - An expiry is marked on the volume before it counts (see `lease_marks.ts`).
+ * - A released lease is not read again until a successor has claimed an epoch, which the listing shows.
  * - A missing or damaged file counts as unchanged. A lease does not expire while reading it fails.
  */
 import type { Clock } from "../../base/clock.ts";
@@ -14,7 +15,7 @@ import { JsonFile } from "../../volume/disk/json_file.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { Fence } from "../../volume/fence.ts";
 import { type LeaseRecord, leaseRole } from "./lease.ts";
-import { LeaseMarks } from "./lease_marks.ts";
+import { highestClaims, LeaseMarks } from "./lease_marks.ts";
 import { revocationWaitMs } from "./revocation.ts";
 
 /** Interval at which a process that hears no controller polls the leases of the others. */
@@ -71,12 +72,17 @@ export class LeaseWatch<Record extends LeaseRecord> {
     return Math.min(wantedMs, ...[this.options, ...held].map(({ durationMs }) => durationMs / 8));
   }
 
-  /** Reads all leases. @throws {DiskError} if they cannot be listed; the view is then unchanged */
+  /** Reads the leases that may have changed. @throws {DiskError} if they cannot be listed; the view is then unchanged */
   async observe(): Promise<void> {
     const { disk, clock, folder, parse, names = /^[^.].*\.json$/ } = this.options;
     const beganMs = clock.monotonicMs();
     const entries = await listIfExists(disk, folder);
-    const listed = entries.filter(({ name }) => names.test(name));
+    const claims = highestClaims(entries);
+    const isFinal = (name: string) => {
+      const record = this.#seen.get(`${folder}/${name}`)?.record;
+      return record?.released === true && record.epoch === claims.get(name);
+    };
+    const listed = entries.filter(({ name }) => names.test(name) && !isFinal(name));
     const before = new Map(Array.from(this.#seen, ([path, { record }]) => [path, record]));
     const records = new Map(
       await Promise.all(listed.map(async ({ name }) => {

@@ -4,7 +4,7 @@
  */
 
 import { limitReached } from "../../base/client.ts";
-import { type Clock, repeat, type Timer, yieldToEventLoop } from "../../base/clock.ts";
+import { type Clock, FIRST_RUN_MS, repeat, type Timer, yieldToEventLoop } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import type { Int64 } from "../../base/int64.ts";
 import type { TopicPartition } from "../../base/topic_partition.ts";
@@ -61,6 +61,7 @@ export class GroupOffsets {
   readonly #registry: GroupRegistry;
   readonly #clock: Clock;
   readonly #settings: () => OffsetSettings;
+  #firstTimer: Timer | null = null;
   #timer: Timer | null = null;
 
   constructor(registry: GroupRegistry, clock: Clock, settings: () => OffsetSettings) {
@@ -236,22 +237,24 @@ export class GroupOffsets {
     });
   }
 
-  /** Starts the periodic expiry check. */
+  /** Starts the periodic expiry check. The loaded groups are also checked soon: they may have missed earlier checks. */
   start(): void {
-    const intervalMs = () => this.#settings().expiryIntervalMs;
-    this.#timer = repeat(this.#clock, intervalMs, () => this.expire());
+    const loadedIds = this.#registry.ids();
+    this.#firstTimer = this.#clock.schedule(FIRST_RUN_MS, () => void this.expire(loadedIds.splice(0)));
+    this.#timer = repeat(this.#clock, () => this.#settings().expiryIntervalMs, () => this.expire());
   }
 
   stop(): void {
+    this.#firstTimer?.cancel();
     this.#timer?.cancel();
   }
 
   /** Deletes expired offsets, and empty groups with no offsets left. Resolves when that is durable or has failed. */
-  async expire(): Promise<void> {
+  async expire(groupIds = this.#registry.ids()): Promise<void> {
     if (this.#registry.availability !== ErrorCode.NONE) return;
     await Promise.all([
       this.#save(this.#registry.producers.expire()),
-      this.#sweep(this.#registry.ids(), (groupId) => this.#expire(groupId)),
+      this.#sweep(groupIds, (groupId) => this.#expire(groupId)),
     ]);
   }
 

@@ -20,7 +20,7 @@
 
 import { Backoff } from "../../base/async/retry.ts";
 import { currentClient, NO_CLIENT, runAsClient } from "../../base/client.ts";
-import { type Clock, finishesWithin, inheritedAgeMs, repeat, sleep, type Timer } from "../../base/clock.ts";
+import { type Clock, finishesWithin, inheritedAgeMs, repeat, sleep, soonThen, type Timer } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import { MemoryPool } from "../../base/memory_budget.ts";
 import type { TopicPartition } from "../../base/topic_partition.ts";
@@ -465,7 +465,7 @@ export class TransactionCoordinator {
       this.#scheduleCheck();
       this.#memory.pool.reclaimers.add(this.#reclaim);
       const { clock, settings } = this.#options;
-      this.#expiryTimer = repeat(clock, () => settings().idExpiryIntervalMs, () => this.expire());
+      this.#expiryTimer = repeat(clock, soonThen(() => settings().idExpiryIntervalMs), () => this.expire());
     } catch (error) {
       this.#refusal = ErrorCode.COORDINATOR_NOT_AVAILABLE;
       this.#options.onProblem("transaction coordinator unavailable: transaction state cannot be read", error);

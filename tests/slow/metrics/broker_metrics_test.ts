@@ -73,14 +73,17 @@ Deno.test("Topic metrics count records, bytes and requests, and a duplicate batc
   await scrapes(port, { [traffic("messagesin")]: undefined, [traffic("messagesin", "")]: 4 });
 });
 
-Deno.test("Lag in seconds is the age of the next record, also within a batch and below the log start", async () => {
+Deno.test("Lag counts only existing records; in seconds, it is the age of the next one, also within a batch", async () => {
   await using wire = await WireBroker.start(eager, withHealth);
   await wire.createTopic("t");
   const records = [5, 3, 2].map((hours) => ({ value: "x", timestamp: Date.now() - hours * HOUR_MS }));
   await wire.append("t", { records, compression: Compression.gzip });
   assert.deepEqual(await lagAt(wire, 0, 1, 2, 3, 9, -1), [[3, 5], [2, 3], [1, 2], [0, 0], [-1, -1], [-1, -1]]);
   await wire.deleteRecords("t", 1);
-  assert.deepEqual(await lagAt(wire, 0), [[3, 3]]);
+  assert.deepEqual(await lagAt(wire, 0), [[2, 3]]);
+  await commit([wire], "g", "t", [0]);
+  await scrapes(wire.broker.healthPort, { [`kafka_consumergroup_lag${ofGroup("g")}`]: 2 });
+  assert.match((await tryAdmin("groups describe g", wire)).out, /lag 2\n/);
 
   await commit([wire], "g", "t", [2]);
   const all = await scrapes(wire.broker.healthPort, { [`kafka_consumergroup_lag${ofGroup("g")}`]: 1 });

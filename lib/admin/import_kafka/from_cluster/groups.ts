@@ -40,8 +40,10 @@ function activityOf({ plan, watch: { before, after, copies } }: Sides, group: Ob
       after.bounds.get(partitionKey(key))!.endOffset;
   const committed = new Set(offsets.map(partitionKey));
   const uncommitted = group.assigned.filter((key) => isPending(key) && !committed.has(partitionKey(key)));
-  const hasUnread = offsets.some((one) => one.lag !== 0 && one.offset < endOf(one)) ||
-    uncommitted.some((key) => after.bounds.get(partitionKey(key))!.startOffset < endOf(key));
+  const hasRecords = (key: TopicPartition) => after.bounds.get(partitionKey(key))!.startOffset < endOf(key);
+  const hasUnread = [...offsets.filter((one) => one.lag !== 0 && one.offset < endOf(one)), ...uncommitted].some(
+    hasRecords,
+  );
   return hasUnread
     ? [{ kind: "client", text: `the group ${groupId} has members and records left to read${membersText}` }]
     : [{ kind: "note", text: `The group ${groupId} has members at the source${membersText}.` }];

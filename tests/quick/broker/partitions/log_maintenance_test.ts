@@ -214,24 +214,40 @@ Deno.test("Retention and compaction make no file operation while the broker has 
   );
 });
 
-Deno.test("Retention checks start after log.retention.check.interval.ms, and end when the broker stops", async () => {
-  await withMaintenance(async (given) => {
-    const { broker, maintenance, clock } = given;
-    await topic(given, "t", { "retention.ms": "1000" });
-    await put(given, "t", ["a"], clock.nowMs - DAY);
-    const log = await logOf(broker, "t");
+for (const [intervalMs, firstMs] of [[1000, 1000], [300_000, 30_000]]) {
+  Deno.test(`Retention checks every ${intervalMs} ms start after ${firstMs} ms, and end when the broker stops`, async () => {
+    await withMaintenance(async (given) => {
+      const { broker, maintenance, clock } = given;
+      await topic(given, "t", { "retention.ms": "1000" });
+      await put(given, "t", ["a"], clock.nowMs - DAY);
+      const log = await logOf(broker, "t");
+      maintenance.start();
+      clock.advance(firstMs - 1);
+      await settled();
+      assert.equal(log.logStartOffset, 0);
+      clock.advance(1);
+      await until(() => log.logStartOffset === 1, "the first check");
+      await maintenance.stop();
+      await put(given, "t", ["b"], clock.nowMs - DAY);
+      clock.advance(10 * intervalMs);
+      await settled();
+      assert.equal(log.logStartOffset, 1);
+    }, { "log.retention.check.interval.ms": intervalMs });
+  });
+}
+
+Deno.test("Compaction and verification first run a minute after the start, however long their pauses are", async () => {
+  await withMaintenance(async ({ maintenance, clock }) => {
+    const runs: string[] = [];
+    for (const task of ["compact", "verify"] as const) maintenance[task] = () => Promise.resolve(void runs.push(task));
     maintenance.start();
-    clock.advance(999);
-    await settled();
-    assert.equal(log.logStartOffset, 0);
-    clock.advance(1);
-    while (log.logStartOffset === 0) await new Promise((resolve) => setTimeout(resolve, 1));
+    for (const expected of [["compact", "verify"], []]) {
+      clock.advance(60_000);
+      await settled();
+      assert.deepEqual(runs.splice(0).sort(), expected);
+    }
     await maintenance.stop();
-    await put(given, "t", ["b"], clock.nowMs - DAY);
-    clock.advance(10_000);
-    await settled();
-    assert.equal(log.logStartOffset, 1);
-  }, { "log.retention.check.interval.ms": 1_000 });
+  }, { "log.cleaner.backoff.ms": DAY });
 });
 
 Deno.test("Compaction that was paused by a long backoff resumes when that is lowered", async () => {

@@ -1,11 +1,13 @@
 import assert from "node:assert/strict";
 import { type LeaseRecord, parseLease } from "../../../../lib/cluster/lease/lease.ts";
+import { LeaseMarks } from "../../../../lib/cluster/lease/lease_marks.ts";
 import { LeaseWatch } from "../../../../lib/cluster/lease/lease_watch.ts";
 import { replaceFile } from "../../../../lib/volume/disk/atomic_replace.ts";
 import { createMarker } from "../../../../lib/volume/disk/marker_file.ts";
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
+import { beforeEachCall } from "../../../support/volumes/intercept.ts";
 import { replaceJson } from "../../../support/volumes/json_files.ts";
 
 const DURATION_MS = 8000;
@@ -16,9 +18,11 @@ class World {
   readonly clock = new SimulatedClock();
   readonly disk = new SimulatedDisk({ random: new SeededRandom(1), clock: this.clock, syncTurns: 1 });
   readonly dead = new Set<string>();
+  /** What the observer has accessed. */
+  readonly paths: string[] = [];
   readonly watch = new LeaseWatch<LeaseRecord>({
     durationMs: DURATION_MS,
-    disk: this.disk,
+    disk: beforeEachCall(this.disk, (_, path) => this.paths.push(path)),
     clock: this.clock,
     folder: "/data/brokers",
     parse: parseLease,
@@ -97,6 +101,23 @@ Deno.test("A broker that released its lease, or whose process is gone, counts as
   assert.deepEqual(world.alive(), ["b", "c"], "whether one has died is looked at when it is overdue");
   await world.look(DURATION_MS / 2);
   assert.deepEqual(world.alive(), ["c"]);
+});
+
+Deno.test("A released lease is not read again until a successor has claimed an epoch", async () => {
+  const world = await World.make();
+  const marks = new LeaseMarks(world.disk, "/data/brokers/a.json");
+  await marks.claim(1);
+  await marks.claimLockOutEpoch();
+  await world.renew("a", 1, { released: true });
+  await world.watch.observe();
+  world.paths.length = 0;
+  await world.look(DURATION_MS);
+  assert.deepEqual(new Set(world.paths), new Set(["/data/brokers"]));
+  await marks.claim(2);
+  await world.look(POLL_MS);
+  await world.renew("a", 0, { epoch: 2 });
+  await world.look(POLL_MS);
+  assert.deepEqual(world.alive(), ["a"]);
 });
 
 Deno.test("A wall clock jump or an unreadable lease does not change a holder's liveness", async () => {

@@ -144,6 +144,16 @@ Deno.test("No offset expires in a group whose members' subscriptions cannot be p
     assert.deepEqual([world.committed("g"), world.committed("h")], [1, 1]);
   }, { settings: { offsetRetentionMs: DAY_MS } }));
 
+Deno.test("Offsets expire although their coordinator restarts more often than it checks them", () =>
+  withGroups(async (world) => {
+    await world.commit("g", { 0: 1 });
+    for (let restarts = 0; restarts < 3; restarts++) {
+      await world.crash();
+      await world.pass(120_000);
+    }
+    assert.equal(world.committed("g"), null);
+  }, { settings: { offsetRetentionMs: 180_000 } }));
+
 Deno.test("An Empty group is deleted when its last offset expires, also across a restart", () =>
   withGroups(async (world) => {
     const [one] = await world.stable("g", [{ protocols: { range: subscriptionTo("t") } }]);

@@ -355,6 +355,16 @@ Deno.test("The transaction coordinator rejects requests when stopped, loading, o
   assert.equal(world.state, "Ongoing");
 });
 
+Deno.test("An idle transactional ID expires a minute after a takeover, however rare the checks are", async () => {
+  const world = await World.start();
+  world.settings = { ...world.settings, idExpirationMs: 1000, idExpiryIntervalMs: 3_600_000 };
+  await world.init();
+  await world.crash();
+  assert.equal(world.state, "Empty");
+  await world.pass(60_000);
+  assert.equal(world.state, undefined);
+});
+
 Deno.test("An idle transactional ID expires durably, and gets a new producer ID when it is used again", async () => {
   const world = await World.start();
   const before = await world.init();
