@@ -29,7 +29,7 @@ export function usersCommand(context: CommandContext) {
         .option("--client-file <FILE>", "write the user's client.properties; the password is random by default"),
     )
     .addCommand(
-      withPassword("set-password", "Change a user's password, and end the user's connections and delegation tokens."),
+      withPassword("set-password", "Change a user's password. Open connections and delegation tokens go on."),
     )
     .addCommand(
       command("delete", "Delete a user, and end the user's connections and delegation tokens. ACLs stay.")

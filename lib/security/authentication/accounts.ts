@@ -30,6 +30,8 @@ export interface LoginProof {
   readonly expiresMs?: number;
   /** Returns false once the credential has been changed, removed or revoked. */
   isValid?(): boolean;
+  /** Replaces {@link isValid} for a Kafka connection that has authenticated, which a new password must not end. */
+  keepsConnection?(): boolean;
 }
 
 export interface AccountsOptions {
@@ -84,7 +86,12 @@ export class Accounts {
     const credential = this.credential(name, mechanism);
     if (credential === null) return { credential: madeUp, proof: null };
     const isValid = () => this.credential(name, mechanism)?.storedKey === credential.storedKey;
-    return { credential, proof: { principal: userPrincipal(name), isValid } };
+    const { users } = this.options;
+    const lineage = users.lineage(name, mechanism);
+    // A password of the settings has no lineage.
+    const keepsConnection = () =>
+      lineage === null ? !users.wasDeleted(name) : users.lineage(name, mechanism) === lineage;
+    return { credential, proof: { principal: userPrincipal(name), isValid, keepsConnection } };
   }
 
   /** Returns the account of a delegation token. @throws {LoginFailure} */

@@ -13,7 +13,7 @@ import type { Login } from "../../network/server/login.ts";
 import { realDisk } from "../../volume/disk/real_disk.ts";
 import type { StateOptions } from "../../volume/state/state_file.ts";
 import { jaasOptions } from "../sasl/jaas.ts";
-import { credentialOf, fromBase64, isScramMechanism, scramMechanismNames } from "../sasl/scram.ts";
+import { credentialOf, fromBase64, isScramMechanism, type ScramMechanism, scramMechanismNames } from "../sasl/scram.ts";
 import {
   checkAuthorizationId,
   LoginFailure,
@@ -29,7 +29,7 @@ import { ConnectionLogin, type ListenerLogins } from "./connection_login.ts";
 import { FailedLogins } from "./failed_logins.ts";
 import type { OAuthValidator } from "./oauth.ts";
 import { PendingLogins } from "./pending_logins.ts";
-import { TokenStore } from "./token_store.ts";
+import { TokenStore, type UserSecrets } from "./token_store.ts";
 import { UserStore } from "./user_store.ts";
 
 /**
@@ -195,11 +195,11 @@ export class Authentication {
     );
   }
 
-  #secretsOf(user: string): string[] {
-    const stored = scramMechanismNames.flatMap((mechanism) =>
-      this.accounts.credential(user, mechanism)?.storedKey ?? []
-    );
-    return [...new Set([...stored, ...this.#securities.flatMap((security) => configuredPasswords(security, user))])];
+  #secretsOf(user: string): UserSecrets {
+    const plain = this.#securities.flatMap((security) => configuredPasswords(security, user));
+    const keyOf = (mechanism: ScramMechanism) => this.accounts.credential(user, mechanism)?.storedKey;
+    const each = (textOf: typeof keyOf) => [...scramMechanismNames.flatMap((one) => textOf(one) ?? []), ...plain];
+    return { credentials: each(keyOf), lineages: each((one) => this.users.lineage(user, one) ?? keyOf(one)) };
   }
 
   async #recheck(): Promise<void> {

@@ -108,7 +108,7 @@ export class ConnectionLogin implements Login {
   }
 
   get isAuthenticated(): boolean {
-    return this.#session !== null && this.#session !== ANONYMOUS_SESSION && this.#session.proof.isValid?.() !== false;
+    return this.#session !== null && this.#session !== ANONYMOUS_SESSION && isInForce(this.#session);
   }
 
   async secure(handshake: TlsHandshake): Promise<void> {
@@ -227,8 +227,8 @@ export class ConnectionLogin implements Login {
 
   /** Ends the connection if its credential or certificate no longer holds. */
   recheck(): void {
-    if (this.#session?.proof.isValid?.() !== false && this.#certificate?.isValid?.() !== false) return;
-    this.#audit("session ended", { reason: "the credential was changed, removed or revoked" });
+    if (isInForce(this.#session) && this.#certificate?.isValid?.() !== false) return;
+    this.#audit("session ended", { reason: "the credential was removed or revoked" });
     this.#end();
   }
 
@@ -338,6 +338,10 @@ export class ConnectionLogin implements Login {
     const { clientHost, listener } = this.connection;
     return { clientHost, listener, principal: this.principal };
   }
+}
+
+function isInForce(session: Session | null): boolean {
+  return (session?.proof.keepsConnection?.() ?? session?.proof.isValid?.()) !== false;
 }
 
 function success(message: string, sessionLifetimeMs: number): SaslReply {

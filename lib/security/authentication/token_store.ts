@@ -2,8 +2,9 @@
  * Stores delegation tokens (KIP-48) in `DATA/__cluster/tokens.json`. A token's password is the HMAC of its id under
  * `delegation.token.secret.key`, and is not stored. Principals are `User:NAME`, and times are wall-clock ms.
  *
- * A token holds only while its owner and requester have the passwords that they had at its creation. So deleting a user
- * ends the tokens in the same step, whichever tool does it, and a new user of that name does not inherit them.
+ * A token holds only while its owner and requester have the lineages (`user_store.ts`) that they had at its creation.
+ * So deleting a user ends the tokens in the same step, whichever tool does it, and a new user of that name does not
+ * inherit them.
  */
 
 import type { Buffer } from "node:buffer";
@@ -22,16 +23,26 @@ const tokenSchema = z.object({
   expiresMs: z.number(),
   /** The latest expiry that a renewal can set. */
   maxMs: z.number(),
-  /** Keyed hashes of the credentials that the token depends on. */
+  /** Keyed hashes of the lineages that the token depends on. kaas 0.6.0 drops them when it writes the file. */
+  lineages: z.array(z.string()).optional(),
+  /** The same of the passwords. They count for kaas 0.6.0, and if there are no `lineages`. */
   credentials: z.array(z.string()).optional(),
 });
 const fileSchema = z.looseObject({ version: z.literal(1), tokens: z.array(tokenSchema) });
 
 export type DelegationToken = z.infer<typeof tokenSchema>;
 
+/** The texts that a user's tokens depend on. */
+export interface UserSecrets {
+  /** These change when the user is deleted, or when a password in the settings changes. */
+  readonly lineages: readonly string[];
+  /** These change with each password. */
+  readonly credentials: readonly string[];
+}
+
 const NO_TOKENS: z.infer<typeof fileSchema> = { version: 1, tokens: [] };
 
-/** About 4,400 tokens. Users need no ACL to create their own tokens, so this keeps one user from filling the file. */
+/** About 3,600 tokens. Users need no ACL to create their own tokens, so this keeps one user from filling the file. */
 const MAX_CHARACTERS_PER_OWNER = 1024 * 1024;
 /** How much of an owner's limit the names of renewers may take. The client chooses their length. */
 const MAX_RENEWER_CHARACTERS = 256 * 1024;
@@ -43,14 +54,11 @@ export class TokenStore {
   readonly file: StateFile<typeof NO_TOKENS>;
   #byId = new Map<string, { readonly token: DelegationToken; readonly fingerprint: string }>();
 
-  /**
-   * @param secretsOf returns texts that change when a password of the user does
-   * @param keptMs how long an expired token is still known
-   */
+  /** @param keptMs how long an expired token is still known */
   constructor(
     private readonly options: StateOptions,
     private readonly secretKey: string,
-    private readonly secretsOf: (user: string) => string[],
+    private readonly secretsOf: (user: string) => UserSecrets,
     private readonly keptMs: number,
   ) {
     this.file = new StateFile(options, {
@@ -76,13 +84,14 @@ export class TokenStore {
   get(id: string): DelegationToken | undefined {
     const token = this.#byId.get(id)?.token;
     if (token === undefined || token.expiresMs + this.keptMs <= this.options.clock.wallMs()) return undefined;
-    if (!token.credentials?.length) return token;
-    const present = this.#credentialsOf(token);
-    return token.credentials.every((one) => present.includes(one)) ? token : undefined;
+    const kind = token.lineages ? "lineages" : "credentials";
+    if (!token[kind]?.length) return token;
+    const present = this.#hashesOf(token, kind);
+    return token[kind].every((one) => present.includes(one)) ? token : undefined;
   }
 
-  #credentialsOf({ owner, requester }: DelegationToken): string[] {
-    return [...new Set([owner, requester])].flatMap((id) => this.secretsOf(id.slice("User:".length)))
+  #hashesOf({ owner, requester }: DelegationToken, kind: keyof UserSecrets): string[] {
+    return [...new Set([owner, requester].flatMap((id) => this.secretsOf(id.slice("User:".length))[kind]))]
       .map((secret) => hmac("SCRAM-SHA-256", this.secretKey, secret).toString("base64", 0, 12));
   }
 
@@ -101,7 +110,11 @@ export class TokenStore {
       limitReached("the bound on delegation tokens");
       return refuse(ErrorCode.POLICY_VIOLATION, "too many renewers");
     }
-    const token = { ...given, credentials: this.#credentialsOf(given) };
+    const token = {
+      ...given,
+      lineages: this.#hashesOf(given, "lineages"),
+      credentials: this.#hashesOf(given, "credentials"),
+    };
     return await this.alter(() => {
       for (const keptMs of [this.keptMs, 0]) {
         const isKept = ({ id, owner, expiresMs }: DelegationToken) =>

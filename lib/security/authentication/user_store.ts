@@ -2,18 +2,25 @@
  * Stores users in `DATA/__cluster/credentials.json`, in the format of the Rust implementation:
  * `{"version": 1, "users": [{"username": "alice", "authType": "scram-sha-512", "scram": {…}}]}`. `scram` is for
  * SCRAM-SHA-512 and `scramSha256` for SCRAM-SHA-256. Unknown keys are preserved. If the file is lost, there are no users.
+ *
+ * A credential has a *lineage*, which a new password keeps and a deletion ends. So a broker can tell the two apart even
+ * if it has never seen the file without the user. The lineage is stored inside the credential: kaas 0.6.0 replaces that
+ * as a whole, so each of its changes counts as a deletion.
  */
 
 import * as z from "zod";
 import type { Refusal } from "../../base/errors.ts";
 import { StateFile, type StateOptions } from "../../volume/state/state_file.ts";
-import type { ScramCredential, ScramMechanism } from "../sasl/scram.ts";
+import { randomText, type ScramCredential, type ScramMechanism } from "../sasl/scram.ts";
 
 const credentialSchema = z.looseObject({
   salt: z.string(),
   storedKey: z.string(),
   serverKey: z.string(),
   iterations: z.int().positive(),
+  lineage: z.string().optional(),
+  /** The lineage began when the user was first stored, so it continues a password in the settings. */
+  isFirst: z.boolean().optional(),
 }).nullish();
 const userSchema = z.looseObject({
   username: z.string(),
@@ -30,7 +37,9 @@ const fileSchema = z.looseObject({
 });
 
 type StoredUser = z.infer<typeof userSchema>;
+type StoredCredential = NonNullable<z.infer<typeof credentialSchema>>;
 
+const LINEAGE_LENGTH = 12;
 const NO_USERS = { version: 1, users: [] };
 const quotaNames = new Map([
   ["producerMaxByteRatePerBroker", "producer_byte_rate"],
@@ -87,8 +96,19 @@ export class UserStore {
 
   /** Returns whether a user has a SCRAM credential, or has had one. */
   knows(name: string): boolean {
+    return hasHadCredential(this.#users.get(name));
+  }
+
+  /** Returns whether a user's first stored credential has been deleted. */
+  wasDeleted(name: string): boolean {
     const user = this.#users.get(name);
-    return user !== undefined && (hasCredential(user) || user.isDeleted === true);
+    return hasHadCredential(user) && !user?.scram?.isFirst && !user?.scramSha256?.isFirst;
+  }
+
+  /** Returns a text that stays the same until the credential is deleted; null if there is no credential. */
+  lineage(name: string, mechanism: ScramMechanism): string | null {
+    const credential = this.#users.get(name)?.[keyOf[mechanism]];
+    return credential ? lineageOf(credential) : null;
   }
 
   credential(name: string, mechanism: ScramMechanism): ScramCredential | null {
@@ -120,8 +140,9 @@ export class UserStore {
       if (!Array.isArray(changes)) return changes;
       const users = new Map(this.#users);
       for (const { name, mechanism, credential } of changes) {
-        const before = users.get(name) ?? { username: name, authType: "scram-sha-512" };
-        const user: StoredUser = { ...before, [keyOf[mechanism]]: credential ?? undefined };
+        const before: StoredUser = users.get(name) ?? { username: name, authType: "scram-sha-512" };
+        const next = credential ? { ...credential, ...nextLineage(before, mechanism) } : undefined;
+        const user: StoredUser = { ...before, [keyOf[mechanism]]: next };
         users.set(name, { ...user, isDeleted: hasCredential(user) ? undefined : true });
       }
       return { ...stored, users: [...users.values()] };
@@ -152,4 +173,20 @@ export class UserStore {
 
 function hasCredential({ scram, scramSha256 }: StoredUser): boolean {
   return Boolean(scram ?? scramSha256);
+}
+
+function hasHadCredential(user: StoredUser | undefined): boolean {
+  return user !== undefined && (hasCredential(user) || user.isDeleted === true);
+}
+
+/** The credentials of earlier versions have no lineage, so a part of their key stands for it. */
+function lineageOf({ lineage, storedKey }: StoredCredential): string {
+  return lineage ?? storedKey.slice(0, LINEAGE_LENGTH);
+}
+
+/** Returns the lineage of a credential that is being set. */
+function nextLineage(user: StoredUser, mechanism: ScramMechanism): Pick<StoredCredential, "lineage" | "isFirst"> {
+  const present = user[keyOf[mechanism]];
+  if (present) return { lineage: lineageOf(present), isFirst: present.isFirst };
+  return { lineage: randomText().slice(0, LINEAGE_LENGTH), isFirst: !hasHadCredential(user) || undefined };
 }

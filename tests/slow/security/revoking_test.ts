@@ -42,8 +42,6 @@ securityTest("A secured broker revokes credentials and resists hostile clients",
       await broker.admin("users delete alice");
       await broker.createUser("alice");
     },
-    "its user's password changes": () =>
-      broker.admin(`users set-password alice --password-file ${pki.write("other", "other")}`),
   };
   for (const [how, end] of Object.entries(endings)) {
     await t.step(`a delegation token is revoked when ${how}`, async () => {

@@ -143,12 +143,13 @@ securityTest("SASL sessions follow their lifetime and changes of credentials", a
     await handshake(client, "SCRAM-SHA-256");
     await until(async () => !await isServed(client), "the session to end");
   });
-  await t.step("a new password closes only that user's connections", async () => {
+  await t.step("a new password closes no connection, but re-authentication needs it", async () => {
     using alice = await loggedIn(broker.connect(SASL));
     using bob = await loggedIn(broker.connect(SASL), scram("bob"));
     await broker.admin(`users set-password bob --password-file ${pki.write("next", `${PASSWORD}2\n`)}`);
+    assert.ok(await isServed(alice) && await isServed(bob));
+    assert.equal((await tryLogIn(bob, scram("bob"))).errorCode, ErrorCode.SASL_AUTHENTICATION_FAILED);
     await bob.closedByBroker();
-    assert.ok(await isServed(alice));
     assert.ok(await getsIn(broker.connect(SASL), scram("bob", `${PASSWORD}2`)));
     await broker.logged(/credential set.*"user":"bob"/);
   });

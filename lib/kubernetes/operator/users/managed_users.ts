@@ -28,6 +28,8 @@ const parts = ["acls", "quotas", "login"] as const;
 
 const managedUserSchema = z.looseObject({
   resource: z.string(),
+  /** Tells a resource from a deleted one of the same name. */
+  uid: z.string().optional(),
   username: z.string(),
   parts: z.array(z.enum(parts)),
   isSuspended: z.boolean(),
@@ -74,14 +76,20 @@ export class ManagedUsers {
   }
 
   /** Applies a resource, and removes what it no longer asks for. */
-  async set(resource: string, wanted: DesiredUser): Promise<void> {
+  async set(resource: string, wanted: DesiredUser, uid?: string): Promise<void> {
     const { username } = wanted;
     const managed = parts.filter((part) => wanted[part] !== undefined);
     const before = await this.#claimOf(resource);
     if (before !== undefined) await this.#release(before, before.username === username ? managed : []);
+    const isRecreated = before?.uid !== undefined && before.uid !== uid && !before.isSuspended;
+    if (isRecreated && before.username === username && before.parts.includes("login")) {
+      // Nobody saw the deletion, which must still end the user's connections.
+      this.#areStale = true;
+      await this.#put("login", wanted, true);
+    }
     await this.#record(
       resource,
-      managed.length > 0 ? { resource, username, parts: managed, isSuspended: false } : undefined,
+      managed.length > 0 ? { resource, uid, username, parts: managed, isSuspended: false } : undefined,
     );
     for (const part of managed) await this.#put(part, wanted);
   }
@@ -118,7 +126,7 @@ export class ManagedUsers {
     }
   }
 
-  async #put(part: typeof parts[number], wanted: DesiredUser): Promise<void> {
+  async #put(part: typeof parts[number], wanted: DesiredUser, deletesFirst = false): Promise<void> {
     const { acls, quotas, users } = await this.#currentStores();
     const store = { acls, quotas, login: users }[part];
     assertNotLost(store, part);
@@ -126,7 +134,7 @@ export class ManagedUsers {
       ? aclChange(acls, wanted)
       : part === "quotas"
       ? quotaChange(quotas, wanted)
-      : await loginChange(users, wanted);
+      : await loginChange(users, wanted, deletesFirst);
     if (change === null) return;
     await store.reload();
     assertNotLost(store, part);
@@ -172,19 +180,25 @@ function quotaChange(store: QuotaStore, { username: user, quotas = new Map() }: 
   return () => store.alter((table) => table.altered({ user }, changes));
 }
 
-async function loginChange(store: UserStore, { username: name, login }: DesiredUser): Promise<Change> {
+/** @param deletesFirst deletes the credentials in the same write, so that the right password is never refused */
+async function loginChange(
+  store: UserStore,
+  { username: name, login }: DesiredUser,
+  deletesFirst: boolean,
+): Promise<Change> {
   // Only the name of a user with a certificate has this form.
   if (login === "certificate" || name.startsWith("CN=")) {
     const isRevoked = login === undefined;
     return store.isRevoked(name) === isRevoked ? null : () => store.setRevoked(name, isRevoked);
   }
-  if (login?.password === null) return null;
+  if (login?.password === null && !deletesFirst) return null;
   const changes: CredentialChange[] = [];
   for (const mechanism of scramMechanismNames) {
     const present = store.credential(name, mechanism);
-    if (mechanism !== login?.mechanism) {
-      if (present !== null) changes.push({ name, mechanism, credential: null });
-    } else if (present === null || !await isPasswordOf(mechanism, present, login.password)) {
+    const isKept = mechanism === login?.mechanism && !deletesFirst;
+    if (present !== null && !isKept) changes.push({ name, mechanism, credential: null });
+    if (mechanism !== login?.mechanism || login.password === null) continue;
+    if (present === null || !isKept || !await isPasswordOf(mechanism, present, login.password)) {
       changes.push({
         name,
         mechanism,
