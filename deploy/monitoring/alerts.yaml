@@ -78,6 +78,17 @@ spec:
           labels: { severity: warning }
           annotations:
             summary: "{{ $labels.instance }} cannot read segments from the object store."
+        - alert: KaasCertificateExpiring
+          expr: kaas_certificates_expiring > 0
+          for: 15m
+          labels: { severity: warning }
+          annotations:
+            summary: "A certificate of {{ $labels.source }} on {{ $labels.instance }} needs renewal. The log names it."
+        - alert: KaasCertificateExpired
+          expr: time() - kaas_certificate_expiry_timestamp_seconds{use!="trusted"} > 0
+          labels: { severity: critical }
+          annotations:
+            summary: "A certificate of {{ $labels.source }} on {{ $labels.instance }} has expired."
         - alert: KaasSessionLost
           expr: kaas_session_valid == 0
           for: 1m

@@ -4,6 +4,7 @@
  */
 import process from "node:process";
 import { exactJson, parseExactJson } from "../base/int64.ts";
+import type { CertificateStore } from "../security/tls/certificate_watch.ts";
 import {
   type DeletePreconditions,
   type FieldChange,
@@ -37,7 +38,9 @@ const WATCH_SILENCE_MS = WATCH_TIMEOUT_S * 1000 + 30_000;
  * no request.
  * @throws {KubeError} when neither exists, or the context is unknown
  */
-export async function connectToKubernetes(options: KubeClientOptions = {}): Promise<KubeApi> {
+export async function connectToKubernetes(
+  options: KubeClientOptions = {},
+): Promise<KubeApi & Pick<KubeClient, "certificateStores">> {
   const { findApiServer } = await loadLibrary();
   return new KubeClient(findApiServer(options), options.timeoutMs ?? DEFAULT_TIMEOUT_MS);
 }
@@ -64,6 +67,12 @@ interface Call {
 /** Implements {@link KubeApi} with `fetch`. */
 class KubeClient implements KubeApi {
   #http: Deno.HttpClient | null = null;
+  /** The certificates with which `#http` was made. */
+  #certificates: { readonly ca: unknown; readonly cert: unknown } | null = null;
+  readonly certificateStores: readonly CertificateStore[] = [
+    { source: "the Kubernetes client", use: "trusted", pem: () => pem(this.#certificates?.ca ?? "") },
+    { source: "the Kubernetes client", use: "presented", pem: () => pem(this.#certificates?.cert ?? "") },
+  ];
 
   constructor(private readonly server: ApiServer, private readonly timeoutMs: number) {}
 
@@ -216,6 +225,7 @@ class KubeClient implements KubeApi {
     const url = new URL(`${this.server.url.replace(/\/$/, "")}${path}`);
     for (const [name, value] of Object.entries(query ?? {})) if (value !== undefined) url.searchParams.set(name, value);
     const { ca, cert, key, headers } = await this.server.signed();
+    this.#certificates ??= { ca, cert };
     this.#http ??= Deno.createHttpClient({
       // With HTTP/2, all requests would keep using a connection that has gone silent, until TCP gives up.
       http2: false,

@@ -24,6 +24,7 @@ import { createLogger, errorText, silentLogger } from "../../../lib/base/observa
 import { concatenate } from "../../../lib/protocol/records/concatenate.ts";
 import { RecordsFault } from "../../../lib/protocol/records/fault.ts";
 import { recordsOf } from "../../../lib/protocol/records/record.ts";
+import { CertificateWatch, httpClientStores } from "../../../lib/security/tls/certificate_watch.ts";
 import { exists } from "../../../lib/volume/disk/exists.ts";
 import { keepOwnerOf, realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { STANDBY_FOLDER } from "../../../lib/volume/layout.ts";
@@ -65,11 +66,17 @@ export async function standby(
   const format = terminal.outIsTerminal ? "text" : "json";
   using logger = createLogger({ level: "info", format, clock: systemClock, write: terminal.out });
   let status: StandbyStatus = { pointMs: null, currentMs: systemClock.monotonicMs(), problem: null };
+  const certificates = new CertificateWatch(systemClock, logger, await httpClientStores(platform.disk, environment));
+  certificates.start();
+  using _watching = { [Symbol.dispose]: () => certificates.stop() };
+  const metrics = () => certificates.metrics();
   // An old site's folder may take longer to prepare than a liveness probe waits.
   const health = healthAddress &&
-    await Promise.try(serveStandbyHealth, { ...platform, logger }, () => status, healthAddress).catch((error) => {
-      throw new CommandFailure(errorText(error, { forPeople: true }));
-    });
+    await Promise.try(serveStandbyHealth, { ...platform, logger }, () => status, healthAddress, metrics).catch(
+      (error) => {
+        throw new CommandFailure(errorText(error, { forPeople: true }));
+      },
+    );
   await using _ = { [Symbol.asyncDispose]: async () => await health?.close() };
   const prepared = await withStores(context, {}, async (_stores, _progress, access) => {
     const volume = { ...platform, logger, dataFolder, access };

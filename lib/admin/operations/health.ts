@@ -117,8 +117,8 @@ export async function clusterHealth(client: ClusterClient) {
   for (const { nodeId, problems } of reports) {
     for (const { check, isOutage, text } of problems) {
       // Any unauthenticated client can reach a limit, and must not be able to change the verdict. Settings are the
-      // operator's choice.
-      const verdict = check === "limits" || check === "settings" ? "healthy" : "degraded";
+      // operator's choice. The notice of an expiry comes weeks before any harm.
+      const verdict = ["limits", "settings", "expiry"].includes(check) ? "healthy" : "degraded";
       add(isOutage ? "unavailable" : verdict, check, nodeId, `broker ${nodeId}: ${text}`);
     }
   }

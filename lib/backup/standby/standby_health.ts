@@ -2,7 +2,7 @@
 
 import { type HealthAddress, serveHealth } from "../../base/observability/health_server.ts";
 import { LimitHits } from "../../base/observability/limit_hits.ts";
-import { counter, gauge } from "../../base/observability/metric.ts";
+import { counter, gauge, type MetricSource } from "../../base/observability/metric.ts";
 import { MetricExport } from "../../base/observability/metric_export.ts";
 import type { Platform } from "../../volume/platform.ts";
 import { Standby } from "./standby.ts";
@@ -15,7 +15,12 @@ export type StandbyStatus =
   & Partial<Pick<Standby, "progress" | "owner">>;
 
 /** @throws {Error} if the address cannot be listened on */
-export function serveStandbyHealth({ clock, logger }: Platform, status: () => StandbyStatus, address: HealthAddress) {
+export function serveStandbyHealth(
+  { clock, logger }: Platform,
+  status: () => StandbyStatus,
+  address: HealthAddress,
+  moreMetrics: MetricSource = () => [],
+) {
   const lagMs = () => clock.monotonicMs() - status().currentMs;
   const verdict = (...found: (string | null | false)[]) => {
     const reasons = found.filter((reason) => typeof reason === "string");
@@ -27,7 +32,7 @@ export function serveStandbyHealth({ clock, logger }: Platform, status: () => St
   const problem = () => status().problem?.split("\n")[0].replace(/:$/, "; the log has the details") ?? null;
   const metricExport = new MetricExport(clock, logger);
   const limitHits = new LimitHits(clock, logger);
-  metricExport.add(() => limitHits.metrics());
+  metricExport.add(() => limitHits.metrics(), moreMetrics);
   metricExport.add(function* () {
     const { pointMs, progress } = status();
     yield gauge(

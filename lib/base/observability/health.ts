@@ -15,6 +15,18 @@ import { type OffsetRange, offsetsText } from "../offset_range.ts";
 /** Why a broker is not ready at the end of its shutdown. */
 export const HANDED_OVER = "stopping: everything was handed over";
 
+/** The beginning of the text of a {@link CertificateProblem}. Brokers know a controller's such problems by it. */
+export const CERTIFICATE_PREFIX = "the certificate ";
+
+/** A certificate that has expired, or soon will. */
+export interface CertificateProblem {
+  readonly text: string;
+  /** Whether a certificate of the process itself has expired. Other problems leave the process healthy. */
+  readonly isFailure: boolean;
+  /** Whether new clients are refusing a listener. */
+  readonly isOutage: boolean;
+}
+
 /** The broker state that the checks use. */
 export interface BrokerHealthState {
   /** Why the process must exit; null if it need not. */
@@ -43,6 +55,7 @@ export interface BrokerHealthState {
   readonly violations: readonly string[];
   /** Full data folders and hung operations. */
   readonly volumeProblems: readonly string[];
+  readonly certificates?: readonly CertificateProblem[];
 }
 
 /** The state of a standalone controller. */
@@ -61,6 +74,7 @@ export interface ControllerHealthState {
   readonly operatorProblems?: readonly string[];
   /** The live brokers that do not answer the active controller. */
   readonly unreachedBrokers?: readonly number[];
+  readonly certificates?: readonly CertificateProblem[];
   readonly sinceRenewalMs: number;
   readonly sessionMs: number;
 }
@@ -107,6 +121,7 @@ export function brokerIsHealthy(state: BrokerHealthState): HealthReport {
     controllerProblem(state.assignmentProblem),
     heartbeatProblem(state),
     ...state.volumeProblems,
+    ...certificateFailures(state),
     ...state.violations.map(violationText),
     ...stalled.slice(0, LISTED_PARTITIONS),
     more > 0 ? `and ${counted(more, "partition")} more` : null,
@@ -172,7 +187,11 @@ export function brokerProblems(
   // An assertion may name a topic.
   for (const text of state.violations) add("invariant", violationText(withDetails ? text : "see the log"));
   for (const text of [state.assignmentProblem ?? [], state.controllerProblems].flat()) {
-    add("controller", withDetails ? controllerProblem(text) : CONTROLLER_PROBLEM);
+    const check = text.startsWith(CERTIFICATE_PREFIX) ? "expiry" : "controller";
+    add(check, withDetails ? controllerProblem(text) : CONTROLLER_PROBLEM);
+  }
+  for (const { text, isFailure, isOutage } of state.certificates ?? []) {
+    add(isFailure ? "certificates" : "expiry", text, isOutage);
   }
   add("controller", heartbeatProblem(state));
   add("session", volumeProblem(state));
@@ -264,8 +283,13 @@ export function controllerIsHealthy(state: ControllerHealthState): HealthReport 
     ...state.violations.map(violationText),
     state.assignmentProblem ?? null,
     ...state.operatorProblems ?? [],
+    ...certificateFailures(state),
     ...state.unreachedBrokers?.map((nodeId) => `cannot connect to broker ${nodeId}`) ?? [],
   ]);
+}
+
+function certificateFailures({ certificates = [] }: Pick<BrokerHealthState, "certificates">): string[] {
+  return certificates.filter(({ isFailure }) => isFailure).map(({ text }) => text);
 }
 
 function controllerProblem(text: string | null = null): string | null {

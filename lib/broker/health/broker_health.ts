@@ -14,6 +14,7 @@ import type { EmbeddedController } from "../../cluster/controller/embedded_contr
 import type { Membership } from "../../cluster/membership/membership.ts";
 import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { Connection } from "../../network/server/connection.ts";
+import type { CertificateWatch } from "../../security/tls/certificate_watch.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import { folderStatus } from "../metrics/folder_metrics.ts";
 import type { AssignmentView } from "../partitions/assignment_view.ts";
@@ -43,6 +44,7 @@ export interface MonitoredNode {
   readonly lostFiles: Set<string>;
   /** What the settings give up, in a sentence each. */
   readonly risks: readonly string[];
+  readonly certificates?: Pick<CertificateWatch, "problems">;
   readonly delegations: readonly { readonly problem: string | null }[];
 }
 
@@ -171,6 +173,7 @@ export class BrokerHealth implements HealthSource {
       duties: node?.assignment.dutyCount ?? 0,
       isDraining: node?.membership.report.isDraining === true,
       stalled: this.#stalled(),
+      certificates: node?.certificates?.problems(),
       violations: [
         node?.membership.violation,
         node?.controller.violation,

@@ -13,6 +13,7 @@ import type { OtlpSettings } from "../../base/observability/otlp/otlp_settings.t
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { BrokerConnections } from "../../network/client/broker_connections.ts";
 import { ClusterSecret } from "../../security/authentication/cluster_secret.ts";
+import { type CertificateStore, CertificateWatch } from "../../security/tls/certificate_watch.ts";
 import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import type { FileReplacer } from "../../volume/disk/json_file.ts";
 import { machineIdentity } from "../../volume/disk/machine.ts";
@@ -64,6 +65,8 @@ export interface StartControllerOptions {
   readonly healthAddress?: HealthAddress | null;
   /** Where to push metrics; null for nowhere. */
   readonly otlp?: OtlpSettings | null;
+  /** The certificates that the process uses as a client. */
+  readonly certificateStores?: readonly CertificateStore[];
   /** Entry module of helper threads, or null to do all work on this thread. */
   readonly threadModule?: string | null;
   /** Starts additional work of the active controller. It is stopped when the controller steps down. */
@@ -90,8 +93,10 @@ export interface RunningController {
 export async function startController(
   config: BrokerConfig,
   logger: Logger,
-  { election, operator, onActive, otlp, healthAddress = null, threadModule = null }: StartControllerOptions = {},
+  options: StartControllerOptions = {},
 ): Promise<RunningController> {
+  const { election, operator, onActive, otlp, healthAddress = null, threadModule = null } = options;
+
   // The volume.
   const clock = systemClock;
   const random = systemRandom;
@@ -130,7 +135,9 @@ export async function startController(
     addressOf: (id) => listenerForBrokers(brokers.observations().find(({ record }) => record.nodeId === id)?.record),
     logIn: (exchange, certificate) => secret.logIn(exchange, certificate),
   });
-  const problems = (): string[] => [controller.problem ?? [], operator?.problems() ?? []].flat();
+  const certificates = new CertificateWatch(clock, logger, options.certificateStores ?? []);
+  const problems = (): string[] =>
+    [controller.problem ?? [], operator?.problems() ?? [], certificates.problems().map(({ text }) => text)].flat();
   const heartbeats = new Heartbeats({ clock, connections, brokers, problems });
   const controller = createController(platform, {
     volume,
@@ -176,6 +183,7 @@ export async function startController(
     presence,
     election,
     operator,
+    certificates,
     otlp,
     clusterId,
   });
@@ -184,6 +192,7 @@ export async function startController(
   // These start from the top and stop from the bottom.
   const components = inOrder(
     health,
+    certificates,
     presence,
     operator,
     election,
@@ -246,19 +255,22 @@ interface ControllerHealthOptions extends Pick<StartControllerOptions, "election
   readonly controller: Controller;
   readonly heartbeats: Heartbeats;
   readonly presence: Presence;
+  readonly certificates: CertificateWatch;
   readonly clusterId: string;
 }
 
 /** Serves metrics and health checks. The checks report a shutdown between the calls of `stopping` and `stop`. */
 function controllerHealth(
   { clock, logger }: Platform,
-  { listener, active, controller, heartbeats, presence, election, operator, otlp, clusterId }: ControllerHealthOptions,
+  options: ControllerHealthOptions,
 ): Component & { readonly port: number | null; stopping(): void } {
+  const { listener, active, controller, heartbeats, presence, election, operator, certificates } = options;
   let isStopping = false;
   const healthState = (): ControllerHealthState => ({
     isStopping,
     electionProblem: election?.problem,
     assignmentProblem: controller.problem,
+    certificates: certificates.problems(),
     operatorProblems: operator?.problems(),
     unreachedBrokers: active.isActive() ? heartbeats.unreached() : [],
     isActive: active.isActive(),
@@ -269,7 +281,7 @@ function controllerHealth(
   });
   const metricExport = new MetricExport(clock, logger);
   const limitHits = new LimitHits(clock, logger);
-  metricExport.add(() => limitHits.metrics());
+  metricExport.add(() => limitHits.metrics(), () => certificates.metrics());
   metricExport.add(() => controllerMetrics(active.isActive(), active.assignment(), active.brokers));
   const server = listener && serveHealth(listener.address, {
     livez: () => ({ ok: true, reasons: [] }),
@@ -285,7 +297,7 @@ function controllerHealth(
   return {
     port: server?.port ?? null,
     stopping: () => isStopping = true,
-    start: () => metricExport.push(otlp, clusterId, active.name),
+    start: () => metricExport.push(options.otlp, options.clusterId, active.name),
     stop: async () => void await Promise.all([server?.close(), metricExport.stop()]),
   };
 }

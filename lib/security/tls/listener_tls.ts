@@ -10,6 +10,7 @@ import { errorText, type LogFields, type Logger } from "../../base/observability
 import type { ListenerSecurity } from "../../config/listener_security.ts";
 import { hasFullTls, REISSUE_ADVICE } from "../../network/tls_support.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
+import type { CertificateStore } from "./certificate_watch.ts";
 import { Certificate, isStillTrusted, revokedIds, trustedPart, verifiedPath } from "./certificates.ts";
 import { certificatesIn, type Identity, identityIn, storeAsPem } from "./key_stores.ts";
 import { type PrincipalMapper, principalMapper } from "./principal_names.ts";
@@ -97,6 +98,15 @@ export class ListenerTls {
   /** The certificates of both stores, in PEM. */
   get knownIssuers(): string[] {
     return [this.identity.cert, ...this.caCerts.map(({ pem }) => pem)];
+  }
+
+  /** The health port, the console and the registry serve a listener's certificates too. */
+  get stores(): CertificateStore[] {
+    const source = `listener ${this.security.name}`;
+    return [
+      { source, use: "served", pem: () => this.identity.cert },
+      { source, use: "trusted", pem: () => this.caCerts.map(({ pem }) => pem).join("") },
+    ];
   }
 
   /** Puts changed files into effect. Resolves to the problems of the files that were refused. */

@@ -235,14 +235,14 @@ clusterTest("Dashboard and alert queries return data, and no metric is counted t
       );
     }
   }
-  // Without its threshold, each alert has a value. These brokers have no further workers.
+  // Without its threshold, each alert has a value. These brokers have no further workers, and no certificates.
   for (const { alert, expr } of alerts.groups[0].rules) {
-    if (alert !== "KaasWorkerDown") await prometheus.finds(expr.replace(/ (==|<|>) [\d.]+$/, ""));
+    if (!/WorkerDown|Certificate/.test(alert)) await prometheus.finds(expr.replace(/ (==|<|>) [\d.]+$/, ""));
   }
 });
 
 Deno.test(
-  "The alerts for a backup and a standby that are behind fire just above their thresholds",
+  "The alerts for backups, standbys and certificates fire just above their thresholds",
   { ignore },
   async () => {
     using folder = temporaryFolder();
@@ -256,13 +256,18 @@ Deno.test(
       [backup(3600, 0)],
       [{ kaas_standby_lag_seconds: 300 }],
       [{ kaas_standby_lag_seconds: 301 }, "KaasStandbyBehind"],
+      [{ kaas_certificates_expiring: 0 }],
+      [{ kaas_certificates_expiring: 1 }, "KaasCertificateExpiring"],
+      [{ 'kaas_certificate_expiry_timestamp_seconds{use="served"}': 1200 }],
+      [{ 'kaas_certificate_expiry_timestamp_seconds{use="served"}': 1199 }, "KaasCertificateExpired"],
+      [{ 'kaas_certificate_expiry_timestamp_seconds{use="trusted"}': 1199 }],
     ];
     const tests = cases.map(([gauges, ...firing]) => ({
       interval: "1m",
-      input_series: Object.entries(gauges).map(([series, value]) => ({ series, values: `${value}+0x2` })),
+      input_series: Object.entries(gauges).map(([series, value]) => ({ series, values: `${value}+0x20` })),
       promql_expr_test: [{
         expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
-        eval_time: "2m",
+        eval_time: "20m",
         exp_samples: firing.map((name) => ({ labels: `{alertname="${name}"}`, value: 1 })),
       }],
     }));

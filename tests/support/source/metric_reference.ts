@@ -9,6 +9,7 @@ import { readSource, sourceFiles } from "./source_files.ts";
 /** Labels are computed at runtime, so they are listed here. The first pattern that matches a metric's name applies. */
 const labels: readonly (readonly [names: RegExp, labels: string])[] = [
   [/^kaas_(brokers|partitions)$/, "state"],
+  [/^kaas_certificate/, "source, use"],
   [/^kaas_client_connections/, "software, version"],
   [/^kaas_limit_hits/, "setting, client"],
   [/^kaas_memory_client/, "pool, client"],

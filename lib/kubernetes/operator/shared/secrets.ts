@@ -9,6 +9,7 @@
 import { Buffer } from "node:buffer";
 import { createHash, X509Certificate } from "node:crypto";
 import { errorText } from "../../../base/observability/logger.ts";
+import { WARNING_MS } from "../../../security/tls/certificate_watch.ts";
 import { type CertificateRequest, issueCertificate, type KeyPair } from "../../../security/tls/issuing.ts";
 import { identityIn } from "../../../security/tls/key_stores.ts";
 import { KubeError, type KubeObject } from "../../api.ts";
@@ -19,7 +20,8 @@ const CA_DAYS = 3650;
 /** Clients have this long to get the renewed certificate of a CA. */
 const CA_RENEWAL_MS = 2 * 365 * 86_400_000;
 const CERTIFICATE_DAYS = 365;
-const RENEWAL_MS = 30 * 86_400_000;
+/** Brokers must have the renewed certificate before they would warn of the old one. */
+const RENEWAL_MS = WARNING_MS + 2 * 86_400_000;
 /** A hash of the issuer and names of a Secret's certificate. */
 const ISSUED_FOR = "kaas.dev/issued-for";
 

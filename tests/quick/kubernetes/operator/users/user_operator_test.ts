@@ -224,10 +224,10 @@ Deno.test("The user operator never changes a Secret that it does not own, and us
   await world.accepts("strimzi's");
 });
 
-Deno.test("A KafkaUser's certificate is reissued only if it expires within 30 days or is not yet valid", async () => {
+Deno.test("A KafkaUser's certificate is reissued only if it expires within 32 days or is not yet valid", async () => {
   const api = new FakeKube().api();
   const user = { apiVersion: "kaas.dev/v1alpha1", kind: "KafkaUser", metadata: { name: "alice" } };
-  const [first, kept, renewed, afterStep] = await Array.fromAsync([0, 330, 340, 330], async (days) => {
+  const [first, kept, renewed, afterStep] = await Array.fromAsync([0, 330, 334, 330], async (days) => {
     const nowMs = Date.now() + days * 86_400_000;
     await reconcileSecret(fakeContext(api, { ...systemClock, wallMs: () => nowMs }), user, {
       authentication: { type: "tls" },
@@ -312,4 +312,21 @@ Deno.test("ManagedUsers.set() fails and stores nothing if the controller is no l
   const quotas = new Map([["producer_byte_rate", 1]] as const);
   await assert.rejects(new ManagedUsers(world.state, () => false).set("bob", { username: "bob", quotas }), /no longer/);
   await world.holds();
+});
+
+Deno.test("A KafkaUser keeps its lineage with a new password, but not after an unseen deletion", async () => {
+  await using world = new World();
+  const lineage = async () => (await world.users()).lineage("alice", "SCRAM-SHA-512");
+  await world.put(scram);
+  const first = await lineage();
+  await world.api.delete(secrets, "alice");
+  await world.until(async () => await world.secret("password") !== "");
+  await world.accepts(await world.secret("password"));
+  assert.equal(await lineage(), first);
+  await world.stop();
+  await world.api.delete(kafkaUsers, "alice");
+  await world.put(scram, null);
+  world.start();
+  await world.until(async () => await lineage() !== first);
+  await world.accepts(await world.secret("password"));
 });
