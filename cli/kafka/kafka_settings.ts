@@ -5,11 +5,13 @@
  * a name and starts too, unless the cluster would be less protected without the setting.
  */
 
+import type { BrokerConfig } from "../../lib/config/broker_config.ts";
 import { isProviderSetting } from "../../lib/config/config_providers.ts";
-import { ListenerSecurity } from "../../lib/config/listener_security.ts";
+import { isForListener, scopedTreatment } from "../../lib/config/listener_scope.ts";
+import { listenerSecurities, type ListenerSecurity } from "../../lib/config/listener_security.ts";
 import { parseProperties } from "../../lib/config/properties.ts";
-import { brokerSettings, editDistance, isBrokerSettingName } from "../../lib/config/settings.ts";
-import { unusedSettingOf } from "../../lib/config/unused_settings.ts";
+import { brokerSettings, editDistance, isBrokerSettingName, MAX_TYPING_ERRORS } from "../../lib/config/settings.ts";
+import { changesNothing, harmlessSettings, isProtective } from "../../lib/config/unused_settings.ts";
 import type { GivenSetting, GivenSettings } from "../config_file.ts";
 import { explainUnknown, resolveSettingName } from "../setting_names.ts";
 import { isInPod } from "./implied_settings.ts";
@@ -77,18 +79,9 @@ function split(all: readonly GivenSetting[], isKnown: (name: string) => boolean)
 
 type Reasons = readonly (readonly [names: RegExp, reason: string])[];
 
-/** Settings for TLS and SASL that have no bearing on who is admitted. */
-const harmless: Reasons = [
-  [/^(security\.protocol|sasl\.mechanism)$/, "it is a setting of clients, which Kafka's brokers ignore too"],
-  [/\bsasl\.oauthbearer\.jwt\.retriever\./, "brokers authenticate to each other with a secret on the volume"],
-];
-
-/** Values that name Kafka's default implementation, which kaas follows. */
-const standard = /^(PKIX|SunX509|SunJSSE|org\.apache\.kafka\.[\w.]+\.Default\w+)$/;
-
 /** Explanations for the settings that Kafka has removed, and for variables that are not settings. */
 const reasons: Reasons = [
-  ...harmless,
+  ...harmlessSettings,
   [
     /^(inter\.broker|controller)\.(user|password)(\.file)?$/,
     "brokers authenticate to each other with a secret on the volume",
@@ -118,17 +111,11 @@ const reasons: Reasons = [
 
 /** Says why a setting that kaas does not know is not used. */
 export function explainUnsupportedSetting(name: string): string {
-  return reasons.find(([names]) => names.test(name))?.[1] ??
-    unusedSettingOf(name)?.doc.replace(/^No effect: |\.$/g, "") ?? explainUnknown(name);
+  return reasons.find(([names]) => names.test(name))?.[1] ?? explainUnknown(name);
 }
 
-/** These protect a cluster whatever its listeners are: rights, limits on clients, and other vendors' security. */
-const alwaysProtective =
-  /^(authorizer\.|principal\.builder\.|config\.providers\.|quota\.\w+\.default$|listener\.name\..+\.max\.connection|ldap\.|client\.(users|passwords)|confluent\.(authorizer|security|schema\.validation)\.)/;
 /** The settings of Kafka that put Java code, which may be stricter, in place of its own checks. */
-const pluggedIn =
-  /^(listener\.name\..+\.)?(ssl|sasl|security|principal)\.(.+\.)?(class|providers?|trustmanager\.algorithm)$/;
-const MAX_TYPING_ERRORS = 2;
+const pluggedIn = /^(ssl|sasl|security|principal)\.(.+\.)?(class|providers?|trustmanager\.algorithm)$/;
 
 /**
  * The settings for which ignoring a misspelled name could leave the cluster unprotected, or lose records. Each pattern
@@ -143,24 +130,24 @@ const guarded: readonly (readonly [RegExp, (listeners: readonly ListenerSecurity
 ];
 
 /**
- * Returns whether a setting that kaas does not know may protect access to a cluster with these listeners, or its data.
+ * Returns whether a setting that kaas does not know may protect access to this cluster, or its data.
  * @param given the names of the known settings that were given
  */
 export function mayRestrictAccess(
   { name, values: [value] }: GivenSetting,
-  listeners: readonly ListenerSecurity[],
+  config: BrokerConfig,
   given: ReadonlySet<string>,
 ): boolean {
-  if (value === "" || standard.test(value) || harmless.some(([names]) => names.test(name))) return false;
-  if (unusedSettingOf(name)) return false;
+  const scoped = scopedTreatment(name, value);
+  // The listeners of Kafka's quorum are not opened, and so need no protection.
+  if (scoped) return scoped.kind === "refused" && !isForListener(name, config.get("controller.listener.names"));
+  if (changesNothing(name, value)) return false;
+  const listeners = listenerSecurities(config);
   if (name === "opts") return value.includes("java.security.auth.login.config") && listeners.some(lacksJaas);
-  // Topic-level names such as retention.ms are not broker settings. If they were ignored, the default retention could
-  // delete records that the user meant to keep.
-  if (/^(log\.)?retention\.\w+$|^cleanup\.policy$/.test(name) || alwaysProtective.test(name)) return true;
+  if (isProtective(name)) return true;
   if (pluggedIn.test(name)) return !listeners.every(isOpen);
-  const [, prefix = "", plain] = /^(listener\.name\.[^.]+\.)?(.*)$/s.exec(name)!;
   return Object.keys(brokerSettings).some((meant) =>
-    editDistance(plain, meant) <= MAX_TYPING_ERRORS && !given.has(prefix + meant) &&
+    editDistance(name, meant) <= MAX_TYPING_ERRORS && !given.has(meant) &&
     guarded.some(([names, matters]) => names.test(meant) && matters(listeners, value))
   );
 }

@@ -2,13 +2,14 @@
 
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../base/errors.ts";
 import { type Alteration, applyAlteration, type ConfigOverrides } from "../config/alteration.ts";
-import { type ListenerSettingName, scopedSetting } from "../config/authentication_settings.ts";
+import type { ListenerSettingName } from "../config/authentication_settings.ts";
 import type { BrokerConfig } from "../config/broker_config.ts";
 import { cordonProblem } from "../config/data_folder_settings.ts";
+import { scopedSetting, scopedTreatment } from "../config/listener_scope.ts";
 import { listenerSecurities } from "../config/listener_security.ts";
 import { type Setting, unknownSetting } from "../config/setting.ts";
 import { brokerSetting, type BrokerSettingName, explainUnknownBrokerSetting } from "../config/settings.ts";
-import { missingFeatureOf, unusedSettingOf } from "../config/unused_settings.ts";
+import { isProtective, missingFeatureOf } from "../config/unused_settings.ts";
 import type { AlteredLayer } from "./broker_config_store.ts";
 
 /** Returns a layer's values after the alteration, or a refusal. */
@@ -60,10 +61,8 @@ export function withoutTlsReloads(
 function alterable(name: string, layer: AlteredLayer): Setting | Refusal {
   const setting = brokerSetting(name) ?? scopedSetting(name)?.setting;
   if (setting === undefined) {
-    // Kafka stores any name, for plug-ins. Refuse settings of missing features, or they would seem to be enabled.
-    return unusedSettingOf(name) || missingFeatureOf(name.replace(/^listener\.name\.[^.]+\./, "")) === null
-      ? unknownSetting(name)
-      : refuse(ErrorCode.INVALID_CONFIG, explainUnknownBrokerSetting(name));
+    const problem = problemOfUnknown(name);
+    return problem === null ? unknownSetting(name) : refuse(ErrorCode.INVALID_CONFIG, problem);
   }
   switch (setting.update) {
     case "cluster-wide":
@@ -74,4 +73,11 @@ function alterable(name: string, layer: AlteredLayer): Setting | Refusal {
     case "read-only":
       return refuse(ErrorCode.INVALID_REQUEST, `${name} is set at broker startup and cannot be altered`);
   }
+}
+
+/** Kafka stores any name, for plug-ins. kaas refuses a protection or feature that would only seem to be enabled. */
+function problemOfUnknown(name: string): string | null {
+  const scoped = scopedTreatment(name);
+  if (scoped !== undefined) return scoped.kind === "refused" ? `${name}: ${scoped.reason}` : null;
+  return isProtective(name) || missingFeatureOf(name) !== null ? explainUnknownBrokerSetting(name) : null;
 }

@@ -15,7 +15,6 @@ import {
   oneOf,
   optionalString,
   password,
-  type Setting,
   someOf,
   string,
 } from "./setting.ts";
@@ -35,7 +34,7 @@ const mechanisms: Check = {
 };
 
 /** The settings that can also be given for one listener. */
-const listenerSettings = named({
+export const listenerSettings = named({
   "connections.max.reauth.ms": long(
     0,
     null,
@@ -210,22 +209,3 @@ export const authenticationSettings = {
     "ssl.protocol": string("TLSv1.3", null, "No effect: ssl.enabled.protocols lists the versions.", perBroker),
   }),
 };
-
-/** A name of the form `listener.name.<scope>.<setting>`. */
-export interface ScopedSetting {
-  /** See {@link scopeOf}. */
-  readonly scope: string;
-  readonly setting: Setting;
-}
-
-/** Returns `<listener>` or `<listener>.<mechanism>`, spelled so that names from the environment compare equal. */
-export function scopeOf(...parts: string[]): string {
-  return parts.join(".").toLowerCase().replaceAll(/[-_]/g, ".");
-}
-
-/** Splits the name of a setting for one listener. Returns undefined for any other name. */
-export function scopedSetting(name: string): ScopedSetting | undefined {
-  const rest = /^listener\.name\.(.+)$/.exec(name)?.[1] ?? "";
-  const setting = Object.values(listenerSettings).find((setting) => rest.endsWith(`.${setting.name}`));
-  return setting && { scope: scopeOf(rest.slice(0, -setting.name.length - 1)), setting };
-}

@@ -1,7 +1,8 @@
 /** What the settings say about the security of listeners. Pure: no file is read here. */
 
-import { type ListenerSettingName, saslMechanisms, scopeOf } from "./authentication_settings.ts";
+import { type ListenerSettingName, saslMechanisms } from "./authentication_settings.ts";
 import type { BrokerConfig } from "./broker_config.ts";
+import { isForListener, scopeOf } from "./listener_scope.ts";
 import type { BrokerSettingValue } from "./settings.ts";
 
 const protocols = ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"];
@@ -143,7 +144,7 @@ export function securityProblems(config: BrokerConfig): string[] {
     );
   }
   for (const [scope, values] of config.scoped) {
-    if (config.get("controller.listener.names").some((name) => `${scope}.`.startsWith(scopeOf(name, "")))) continue;
+    if (isForListener(`listener.name.${scope}.`, config.get("controller.listener.names"))) continue;
     for (const name of values.keys().filter((name) => !listeners.some((listener) => listener.uses(scope, name)))) {
       problems.push(
         `listener.name.${scope}.${name}: no listener uses it; check listeners and listener.security.protocol.map`,

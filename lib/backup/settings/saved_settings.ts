@@ -12,15 +12,14 @@
 
 import * as z from "zod";
 import { shellWord } from "../../base/advice.ts";
-import { formatAddress, isLoopback } from "../../base/ip_address.ts";
-import { scopedSetting, scopeOf } from "../../config/authentication_settings.ts";
+import { formatAddress, isLoopback, isWildcard } from "../../base/ip_address.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { listenerPattern } from "../../config/broker_settings.ts";
+import { scopedSetting, scopeOf } from "../../config/listener_scope.ts";
 import { listenerSecurities } from "../../config/listener_security.ts";
 import type { Setting } from "../../config/setting.ts";
 import { brokerSetting } from "../../config/settings.ts";
 import { brokerSynonyms } from "../../config/topic_settings.ts";
-import { isWildcard } from "../../network/server/listener_plan.ts";
 
 export const WAIVER_SETTING = "restore.waived.settings";
 

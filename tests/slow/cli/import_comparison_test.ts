@@ -608,3 +608,16 @@ importTest("import-kafka --dry-run reports differing configs, and groups that wo
   assert.match(out, /Problem: the group slow has yet to read records of t that --since leaves out/);
   assert.doesNotMatch(out, /quick/);
 });
+
+importTest("The import names a listener's limit at the source, which kaas cannot enforce", {}, async (world) => {
+  // The source describes what an earlier version has stored, as Kafka describes its own dynamic settings.
+  const settings = { "listener.name.a.max.connections": "1", "listener.name.a.num.network.threads": "1" };
+  const folder = `${world.source.folder}/__cluster/configs`;
+  await Deno.mkdir(folder, { recursive: true });
+  await Deno.writeTextFile(`${folder}/new`, JSON.stringify({ version: 1, settings }));
+  await Deno.rename(`${folder}/new`, `${folder}/brokers.json`);
+  await world.source.createTopic("t");
+  const notes = async () => (await tryImport(world.ends, "--dry-run")).out;
+  await until(async () => /Not imported: listener.name.a.max.connections/.test(await notes()), "the note");
+  assert.doesNotMatch(await notes(), /num.network.threads/);
+});

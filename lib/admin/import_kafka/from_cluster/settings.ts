@@ -5,6 +5,7 @@ import { shellWord } from "../../../base/advice.ts";
 import { mapLimited } from "../../../base/async/map_limited.ts";
 import { ErrorCode } from "../../../base/errors.ts";
 import { configFile } from "../../../cluster/topics/topic_store.ts";
+import { scopedTreatment } from "../../../config/listener_scope.ts";
 import { formatSetting } from "../../../config/setting.ts";
 import { brokerSetting } from "../../../config/settings.ts";
 import { overridesFromJson } from "../../../config/topic_config.ts";
@@ -90,6 +91,8 @@ async function brokerNotes({ options: { source }, target: { running } }: Sides):
   );
   if (described === null) return [notCompared("the cluster")];
   return [...described].flatMap(([name, theirs]) => {
+    const scoped = scopedTreatment(name, theirs.value);
+    if (scoped?.kind === "refused") return [`Not imported: ${name} of the brokers (${scoped.reason}).`];
     const setting = brokerSetting(name);
     const own = running?.brokers[0].settings.get(name);
     const isSet = theirs.source !== "default" || (own !== undefined && own.source !== "default");

@@ -8,6 +8,7 @@ import type { TopicPartition } from "../../../base/topic_partition.ts";
 import { GROUP_SHARDS } from "../../../cluster/membership/shard_layout.ts";
 import { isTopicFolderName } from "../../../cluster/topics/topic_store.ts";
 import { BrokerConfig } from "../../../config/broker_config.ts";
+import { scopedSetting } from "../../../config/listener_scope.ts";
 import { listenerSecurities } from "../../../config/listener_security.ts";
 import { readEntry } from "../../../coordinator/groups/group_store.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
@@ -24,8 +25,7 @@ import { isSourceFailure } from "./source.ts";
 /** Applications wait for a cut-over, so a silent broker must not cost them the client's whole timeout. */
 const ANSWER_MS = 5000;
 /** Matches the settings that decide whether a listener asks for a login. */
-const LOGIN_SETTINGS =
-  /^(listeners|listener\.security\.protocol\.map|controller\.listener\.names|(listener\.name\..+\.)?ssl\.client\.auth)$/;
+const LOGIN_SETTINGS = /^(listeners|listener\.security\.protocol\.map|controller\.listener\.names|ssl\.client\.auth)$/;
 
 /** A running broker of kaas. Brokers can differ, for example while a cluster is being secured. */
 export interface TargetBroker {
@@ -105,7 +105,8 @@ async function readBroker(client: ClusterClient, nodeId: number): Promise<Target
   const settings = await describeBrokerConfigs(client, nodeId);
   const policy = policyOf(settings);
   const hasAuthorizer = Boolean(settings.get("authorizer.class.name")?.value);
-  const ofLogins = settings.values().filter(({ name, value }) => value && LOGIN_SETTINGS.test(name));
+  const ofLogins = settings.values()
+    .filter(({ name, value }) => value && LOGIN_SETTINGS.test(scopedSetting(name)?.setting.name ?? name));
   const config = BrokerConfig.of(Object.fromEntries(ofLogins.map(({ name, value }) => [name, value])));
   const openListener = listenerSecurities(config).find(({ admitsAnonymous }) => admitsAnonymous)?.name ?? null;
   return { nodeId, settings, policy, enforcesAcls: hasAuthorizer && !policy.isTrial, openListener };

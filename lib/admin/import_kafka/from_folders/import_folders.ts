@@ -20,6 +20,7 @@ import {
 } from "../../../cluster/topics/topic_name.ts";
 import { writeTopicFiles } from "../../../cluster/topics/topic_store.ts";
 import { BrokerConfig } from "../../../config/broker_config.ts";
+import { scopedTreatment } from "../../../config/listener_scope.ts";
 import { brokerSetting } from "../../../config/settings.ts";
 import {
   effectiveSettings,
@@ -176,7 +177,12 @@ class Import {
       (replica) => KraftMetadata.read(this.#readContext, replica),
     );
     if (metadata.others.size > 0) note(`Not imported: ${[...metadata.others].join(", ")}.`);
-    const defaults = [...metadata.defaults.keys()].filter((name) => brokerSetting(name)?.effect !== "accepted");
+    const defaults: string[] = [];
+    for (const [name, value] of metadata.defaults) {
+      const scoped = scopedTreatment(name, value);
+      if (scoped?.kind === "refused") note(`Not imported: ${name} of the brokers (${scoped.reason}).`);
+      else if (scoped?.kind !== "without effect" && brokerSetting(name)?.effect !== "accepted") defaults.push(name);
+    }
     if (defaults.length > 0) {
       note(`Set these cluster-wide settings again; imported topics have them as their own: ${defaults.join(", ")}.`);
     }
