@@ -3,6 +3,7 @@
 import { resolve } from "node:path";
 import { shellWord } from "../lib/base/advice.ts";
 import { counted } from "../lib/base/counted.ts";
+import { formatAddress, isWildcard } from "../lib/base/ip_address.ts";
 import { version } from "../lib/base/version.ts";
 
 export interface BannerInfo {
@@ -20,7 +21,7 @@ export interface BannerInfo {
 /** Returns five lines. `kaas` is what the user types to run kaas. */
 export function startupBanner(served: BannerInfo, kaas = "kaas"): string {
   const addresses = served.listeners.map(({ host, port }) =>
-    `${["", "0.0.0.0", "::"].includes(host) ? "localhost" : host.includes(":") ? `[${host}]` : host}:${port}`
+    formatAddress({ host: isWildcard(host) ? "localhost" : host, port })
   );
   // The address is always named, since a profile may be in use.
   const target = `demo -b ${shellWord(addresses[0])}`;

@@ -11,6 +11,7 @@ import { retry } from "../../lib/base/async/retry.ts";
 import { keepAlive, systemClock } from "../../lib/base/clock.ts";
 import { CommandFailure } from "../../lib/base/command_errors.ts";
 import { formatAddress, type HostAndPort } from "../../lib/base/ip_address.ts";
+import { addressesToBind } from "../../lib/base/listener_sockets.ts";
 import { type Disk, DiskError, type FileHandle, type OpenMode } from "../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { asDiskError } from "../../lib/volume/disk/system_errors.ts";
@@ -30,8 +31,8 @@ interface Call {
 /** Serves one run of the checks on `folder`. Resolves when the checking process has finished. */
 export async function serveAsPeer(folder: string, { host, port }: HostAndPort, onListen: () => void): Promise<void> {
   const files: FileHandle[] = [];
-  const server = Deno.serve({ hostname: host, port, onListen }, async (request) => {
-    if (request.method === "DELETE") void server.shutdown();
+  const handle = async (request: Request) => {
+    if (request.method === "DELETE") servers.forEach((server) => void server.shutdown());
     if (request.method !== "POST") return new Response();
     try {
       return new Response(encode({ value: await answer(folder, files, decode(await request.text())) }));
@@ -39,8 +40,11 @@ export async function serveAsPeer(folder: string, { host, port }: HostAndPort, o
       const { kind, cause } = asDiskError("call", folder, error);
       return new Response(encode({ kind, cause: cause instanceof Error ? cause.message : kind }));
     }
-  });
-  await server.finished;
+  };
+  const servers = addressesToBind(host, port)
+    .map(({ hostname, port }) => Deno.serve({ hostname, port, onListen() {} }, handle));
+  onListen();
+  await Promise.all(servers.map(({ finished }) => finished));
 }
 
 async function answer(folder: string, files: FileHandle[], { writerId, method, path, handle, args }: Call) {

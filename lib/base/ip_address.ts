@@ -46,7 +46,17 @@ export interface HostAndPort {
 
 /** Formats an address: `localhost:9092`, `[::1]:9092`. */
 export function formatAddress({ host, port }: HostAndPort): string {
-  return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
+  return host.includes(":") && !host.startsWith("[") ? `[${host}]:${port}` : `${host}:${port}`;
+}
+
+/** Returns whether a host to listen on stands for all addresses of the machine. */
+export function isWildcard(host: string): boolean {
+  return host === "" || host === "0.0.0.0" || host === "::";
+}
+
+/** Returns an IPv4 address in its own form, also if it has reached an IPv6 socket. */
+export function unmappedHost(host: string): string {
+  return host.replace(/^::ffff:(?=\d+\.)/, "");
 }
 
 /** Returns whether only this machine can reach the host. */

@@ -1,7 +1,7 @@
 /** Binds the port of the console or the schema registry. All else is loaded with the first request, and nothing here can fail a broker. */
 
 import { systemClock } from "../../base/clock.ts";
-import { formatAddress, isLoopback } from "../../base/ip_address.ts";
+import { formatAddress, isLoopback, isWildcard } from "../../base/ip_address.ts";
 import type { HttpRequest } from "../../base/observability/http_handler.ts";
 import { type HttpOptions, type HttpServer, serveHttp } from "../../base/observability/http_server.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
@@ -87,7 +87,7 @@ function listen(options: EndpointOptions, loginListeners: readonly ListenerSecur
   if (address !== null && !isLocal && !broker.authentication.isSecured) {
     logger.warn(`anyone on the network can use ${name} without authentication`);
   }
-  const host = ["0.0.0.0", "::"].includes(hostname) ? "localhost" : hostname;
+  const host = isWildcard(hostname) ? "localhost" : hostname;
   return {
     url: `${tls ? "https" : "http"}://${formatAddress({ host, port: server.port })}`,
     async stop() {

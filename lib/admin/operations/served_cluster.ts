@@ -1,6 +1,7 @@
 /** Reads cluster information over the Kafka protocol. Values that only the report of kaas has may be null. */
 
 import { ErrorCode } from "../../base/errors.ts";
+import { formatAddress } from "../../base/ip_address.ts";
 import type { Placement } from "../../cluster/controller/placement.ts";
 import { type BrokerRow, REPORT_KEY, type ReportEntry } from "../../cluster/membership/cluster_report.ts";
 import { brokerIdOf } from "../../cluster/membership/worker_ids.ts";
@@ -59,7 +60,7 @@ export async function servedBrokers(client: ClusterClient): Promise<BrokerRow[]>
     partitions: partitions.filter(({ leader }) => leader === brokerId).length,
     coordinators: null,
     host,
-    addresses: [`${host}:${port}`],
+    addresses: [formatAddress({ host, port })],
     health: null,
   }));
 }

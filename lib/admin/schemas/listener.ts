@@ -1,7 +1,7 @@
+import { isWildcard } from "../../base/ip_address.ts";
 import type { Logger } from "../../base/observability/logger.ts";
 import type { RunningBroker } from "../../broker/start_broker.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
-import { isWildcard } from "../../network/server/listener_plan.ts";
 import { REGISTRY_PORT, RegistryCode } from "../../registry/api.ts";
 import { FEW_CONNECTIONS, type RunningEndpoint, startEndpoint } from "../http/endpoint.ts";
 import type { RegistrySettings } from "./settings.ts";
@@ -31,9 +31,9 @@ export function startRegistry(
     defaultAddress(loginListeners) {
       // A password must not open the registry on a network whose listeners need a certificate.
       const hosts = broker.listeners.filter(({ name }) => loginListeners.some((one) => one.name === name))
-        .map(({ host }) => host || "0.0.0.0");
+        .map(({ host }) => host);
       const shared = hosts.find(isWildcard) ?? hosts[0];
-      return { hostname: registry.isContainer && shared ? shared : "127.0.0.1", port: REGISTRY_PORT };
+      return { hostname: registry.isContainer ? shared ?? "127.0.0.1" : "127.0.0.1", port: REGISTRY_PORT };
     },
     maxConnections: () => Math.max(FEW_CONNECTIONS, broker.descriptors.areScarce ? 0 : affordable),
     async load(loginListeners, isLocal) {

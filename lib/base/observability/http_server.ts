@@ -11,6 +11,8 @@
 
 import { hasClientLeft } from "../accept_errors.ts";
 import { type Clock, finishesWithin, sleep, until } from "../clock.ts";
+import { unmappedHost } from "../ip_address.ts";
+import { addressesToBind, listenOn } from "../listener_sockets.ts";
 import type { HttpConnection } from "./http_connection.ts";
 import type { HttpHandler, HttpTls } from "./http_handler.ts";
 import type { ReportLimit } from "./limit_hits.ts";
@@ -47,7 +49,13 @@ export interface HttpServer {
 
 /** Serves until the server is closed. @throws {Error} if the address cannot be listened on */
 export function serveHttp(options: HttpOptions): HttpServer {
-  return Deno.version.deno.startsWith("2.6.") ? serveWithoutLimit(options) : new LimitedServer(options);
+  if (!Deno.version.deno.startsWith("2.6.")) return new LimitedServer(options);
+  const servers = addressesToBind(options.hostname, options.port)
+    .map(({ hostname, port }) => serveWithoutLimit({ ...options, hostname, port }));
+  return {
+    port: servers[0].port,
+    close: async (graceMs) => void await Promise.all(servers.map((server) => server.close(graceMs))),
+  };
 }
 
 /** A connection, as the limit sees it. */
@@ -61,7 +69,7 @@ interface Client {
 
 class LimitedServer implements HttpServer {
   readonly port: number;
-  readonly #listener: Deno.TcpListener;
+  readonly #listeners: readonly Deno.TcpListener[];
   /** Ordered by the time of each connection's latest request or response. */
   readonly #clients = new Set<Client>();
   /** The addresses whose connections end with their next response. */
@@ -71,17 +79,17 @@ class LimitedServer implements HttpServer {
   /** When the server last evicted a connection that was not idle. */
   #evictedMs = -Infinity;
   #onRoom = () => {};
-  readonly #accepting: Promise<void>;
+  readonly #accepting: Promise<unknown>;
   readonly #stop = new AbortController();
 
   constructor(private readonly options: HttpOptions) {
-    this.#listener = Deno.listen({ hostname: options.hostname, port: options.port, tcpBacklog: BACKLOG });
-    this.port = this.#listener.addr.port;
-    this.#accepting = this.#acceptAll();
+    this.#listeners = listenOn(options.hostname, options.port, BACKLOG);
+    this.port = this.#listeners[0].addr.port;
+    this.#accepting = Promise.all(this.#listeners.map((listener) => this.#acceptAll(listener)));
   }
 
   async close(graceMs: number): Promise<void> {
-    if (!this.#stop.signal.aborted) this.#listener.close();
+    if (!this.#stop.signal.aborted) this.#listeners.forEach((listener) => listener.close());
     this.#stop.abort();
     this.#onRoom();
     await this.#accepting;
@@ -91,12 +99,12 @@ class LimitedServer implements HttpServer {
     for (const connection of connections) connection.close();
   }
 
-  async #acceptAll(): Promise<void> {
+  async #acceptAll(listener: Deno.TcpListener): Promise<void> {
     const { signal } = this.#stop;
     while (!signal.aborted) {
       try {
         using unserved = new DisposableStack();
-        const socket = unserved.use(await this.#listener.accept());
+        const socket = unserved.use(await listener.accept());
         if (!await this.#waitForRoom(socket)) continue;
         await this.#serve(socket);
         unserved.move();
@@ -167,7 +175,7 @@ class LimitedServer implements HttpServer {
     const { HttpConnection } = await import("./http_connection.ts");
     const { clock, maxWaitMs, tls, answer, onError } = this.options;
     const clients = this.#clients;
-    const host = hostIn(socket.remoteAddr);
+    const host = unmappedHost(socket.remoteAddr.hostname);
     try {
       socket.setNoDelay(true);
     } catch {
@@ -197,17 +205,12 @@ function oldestOfLargestHost(clients: Iterable<Client>): Client {
   return Map.groupBy(clients, hostOf).values().reduce((most, own) => own.length > most.length ? own : most)[0];
 }
 
-/** Returns an IPv4 address in its own form, also if it has reached an IPv6 socket. */
-function hostIn({ hostname }: Deno.NetAddr): string {
-  return hostname.replace(/^::ffff:(?=\d+\.)/, "");
-}
-
 /** For Deno 2.6, whose `node:http` cannot serve a socket that it has not accepted. */
 function serveWithoutLimit({ clock, hostname, port, tls, answer, onError }: HttpOptions): HttpServer {
   const serve = (port: number) => {
     const keyPair = tls && { cert: tls.identity.cert, key: tls.identity.key };
     return Deno.serve({ hostname, port, ...keyPair, onError, onListen() {} }, async (request, { remoteAddr }) => {
-      const reply = await answer(request, hostIn(remoteAddr));
+      const reply = await answer(request, unmappedHost(remoteAddr.hostname));
       if (reply instanceof Response) return reply;
       reply.onSent?.();
       return new Response(reply.text, reply);

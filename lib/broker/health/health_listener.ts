@@ -1,5 +1,6 @@
 /** The health listener of a broker. It answers from before the broker has joined its cluster. */
 
+import { formatAddress, isWildcard } from "../../base/ip_address.ts";
 import type { Component } from "../../base/lifecycle.ts";
 import { type HealthAddress, serveHealth } from "../../base/observability/health_server.ts";
 import type { ReportLimit } from "../../base/observability/limit_hits.ts";
@@ -50,9 +51,9 @@ export class HealthListener implements Component {
   /** Returns the URL of the health checks, or null if there are none. `advertisedHost` replaces a wildcard address. */
   url(advertisedHost: string): string | null {
     const { address, port } = this;
-    if (address === null) return null;
-    const host = ["0.0.0.0", "::", "[::]"].includes(address.hostname) ? advertisedHost : address.hostname;
-    return `http://${host.includes(":") && !host.startsWith("[") ? `[${host}]` : host}:${port}`;
+    if (address === null || port === null) return null;
+    const host = isWildcard(address.hostname) ? advertisedHost : address.hostname;
+    return `http://${formatAddress({ host, port })}`;
   }
 
   /** Lets users authenticate from now on. @throws {Error} if the volume cannot be used */

@@ -8,8 +8,8 @@
 import { settleAll } from "../../base/async/settle_all.ts";
 import { Thread } from "../../base/async/thread.ts";
 import { type Clock, finishesWithin, type Random } from "../../base/clock.ts";
+import { listenOn } from "../../base/listener_sockets.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
-import { listenOn } from "../../network/server/listener_sockets.ts";
 import { requireDescriptors } from "../../volume/disk/machine.ts";
 import { SharedUsage, usageMemory } from "./shared_usage.ts";
 import type { WorkerCall, WorkerCalls, WorkerSetup } from "./worker_calls.ts";

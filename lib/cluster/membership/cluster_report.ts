@@ -3,6 +3,7 @@
  * DescribeConfigs, as the broker setting {@link REPORT_KEY}. No client sees it unless it asks by that name.
  */
 
+import { formatAddress } from "../../base/ip_address.ts";
 import type { Assignment } from "./assignment.ts";
 import { brokerName, type BrokerRecord, nodeIdOf } from "./broker_record.ts";
 import { indexOf } from "./partition_index.ts";
@@ -79,7 +80,7 @@ function reportBroker(
     draining: record.draining || draining,
     brokerEpoch: record.epoch,
     host: record.process.host,
-    addresses: record.listeners.map(({ name, host, port }) => `${name}://${host}:${port}`),
+    addresses: record.listeners.map((listener) => `${listener.name}://${formatAddress(listener)}`),
     partitions: led(assignment?.partitions),
     coordinators: led(assignment?.coordinators),
     health: record.health ?? null,

@@ -9,11 +9,12 @@
 import { hasClientLeft } from "../../base/accept_errors.ts";
 import { Backoff } from "../../base/async/retry.ts";
 import { type Clock, sleep, yieldToEventLoop } from "../../base/clock.ts";
+import { unmappedHost } from "../../base/ip_address.ts";
+import { listenOn } from "../../base/listener_sockets.ts";
 import type { Logger } from "../../base/observability/logger.ts";
 import type { Socket } from "./connection.ts";
 import type { ConnectionRegistry } from "./connection_registry.ts";
 import type { ListenerInfo } from "./handler.ts";
-import { listenOn } from "./listener_sockets.ts";
 
 const ACCEPT_BACKOFF = { minMs: 10, maxMs: 1000 };
 /** In a burst of connections, the listener yields to open connections after this many accepts. */
@@ -119,13 +120,10 @@ export class BrokerListener {
     }
     return registry.admit(socket, {
       listener: this.info,
-      clientHost: hostOf(socket.remoteAddr),
+      clientHost: unmappedHost(socket.remoteAddr.hostname),
       clientPort: socket.remoteAddr.port,
     });
   }
 }
 
 /** Returns the host of an address, with IPv4-mapped IPv6 addresses converted to IPv4. */
-function hostOf({ hostname }: AcceptedSocket["remoteAddr"]): string {
-  return hostname.replace(/^::ffff:(?=\d+\.\d+\.\d+\.\d+$)/, "");
-}

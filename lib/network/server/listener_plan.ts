@@ -5,6 +5,7 @@
  * advertised port 0 means the port that is actually bound.
  */
 
+import { isWildcard } from "../../base/ip_address.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { listenerPattern } from "../../config/broker_settings.ts";
 import { securityProblems } from "../../config/listener_security.ts";
@@ -75,9 +76,4 @@ function endpointsOf(setting: string, entries: readonly string[], problems: stri
     endpoints.set(name, { host: host.replace(/^\[(.*)\]$/, "$1"), port: Number(port) });
   }
   return endpoints;
-}
-
-/** Returns whether a listener's host stands for all addresses of the machine. */
-export function isWildcard(host: string): boolean {
-  return host === "" || host === "0.0.0.0" || host === "::";
 }

@@ -7,10 +7,10 @@ import { once } from "node:events";
 import { type AddressInfo, createServer, type Socket as TcpSocket } from "node:net";
 import { createSecureContext, type SecureContext, TLSSocket } from "node:tls";
 import { FairCache } from "../../base/client.ts";
+import { addressesToBind } from "../../base/listener_sockets.ts";
 import { flowControlOf, HandshakeRecorder, takeOverReads } from "../../deno_internals/tls_socket.ts";
 import { isVersion3, Transcript } from "../../network/key_proof.ts";
 import type { AcceptedSocket, Acceptor, ListenerAddress } from "../../network/server/listener.ts";
-import { listenOn } from "../../network/server/listener_sockets.ts";
 import type { TlsHandshake } from "../../network/server/login.ts";
 import { StreamSocket } from "../../network/stream_socket.ts";
 import { hasFullTls, peerChain, REISSUE_ADVICE } from "../../network/tls_support.ts";
@@ -31,12 +31,8 @@ export async function listenWithTls(
   tls: ListenerTls,
   admitsBrokers: boolean,
 ): Promise<Acceptor[]> {
-  // Plain sockets find out which addresses the host stands for.
   const results = await Promise.allSettled(
-    listenOn(hostname, port).map((probe) => {
-      probe.close();
-      return bindTls(probe.addr, backlog, tls, admitsBrokers);
-    }),
+    addressesToBind(hostname, port).map((address) => bindTls(address, backlog, tls, admitsBrokers)),
   );
   const acceptors = results.flatMap((result) => result.status === "fulfilled" ? [result.value] : []);
   const failure = results.find((result) => result.status === "rejected");

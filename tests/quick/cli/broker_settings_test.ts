@@ -72,6 +72,8 @@ Deno.test("--advertise accepts a port written as BASE+INDEX, and rejects an inva
     settingsOf({ flags: { listen: ["OUT=0.0.0.0:1"], advertise: [text] } }).config.get("advertised.listeners");
   assert.deepEqual(advertised("OUT=node-7:32100+12"), ["OUT://node-7:32112"]);
   assert.deepEqual(advertised("OUT=[fd00::7]:32100+0"), ["OUT://[fd00::7]:32100"]);
+  // Kubernetes fills $(HOST_IP) in without brackets.
+  assert.deepEqual(advertised("OUT=fd00::7:32100+1"), ["OUT://fd00::7:32101"]);
   for (const text of ["OUT=h:65535+1", "OUT=h:1+", "OUT=h:+1", "OUT=h:1+1+1"]) {
     const problems = problemsOf({ flags: { listen: ["OUT=0.0.0.0:1"], advertise: [text] } });
     assert.match(problems.join(), /--advertise: .* is not accepted|HOST:PORT/, text);

@@ -137,7 +137,7 @@ const testPackages = ["axe-core", "playwright-core", "hash-wasm", "kafkajs"];
 
 /** Where the machine, the time and chance may be asked directly; everything else is handed a Disk, a Clock, a Random. */
 const machineFiles = [
-  /^lib\/base\/(clock\.ts|observability\/)/,
+  /^lib\/base\/(clock\.ts|listener_sockets\.ts|observability\/)/,
   /^lib\/volume\/disk\//,
   /^lib\/network\/(server|client)\/(connection|listener|transport)\w*\.ts$/,
   /^lib\/security\/tls\/(listener_with_tls|client_tls)\.ts$/,

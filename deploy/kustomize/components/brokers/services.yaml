@@ -8,6 +8,7 @@ metadata:
     app.kubernetes.io/component: broker
 spec:
   clusterIP: None
+  ipFamilyPolicy: PreferDualStack
   publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: kaas
@@ -26,6 +27,7 @@ metadata:
   labels:
     app.kubernetes.io/component: bootstrap
 spec:
+  ipFamilyPolicy: PreferDualStack
   selector:
     app.kubernetes.io/name: kaas
     app.kubernetes.io/instance: kaas

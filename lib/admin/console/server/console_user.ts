@@ -3,6 +3,7 @@
  * client's. Nothing that was read for one user is shown to another.
  */
 
+import { isWildcard } from "../../../base/ip_address.ts";
 import { ANONYMOUS_PRINCIPAL } from "../../../base/principal.ts";
 import { ClusterClient } from "../../../network/client/cluster_client.ts";
 import type { Connect } from "../../../network/client/connection.ts";
@@ -15,7 +16,6 @@ import { Measurements } from "./measurements.ts";
 const TIMEOUT_MS = 30_000;
 const IDLE_MS = 120_000;
 const MAX_IDLE_CLIENTS = 8;
-const loopbackOf: Record<string, string> = { "": "127.0.0.1", "0.0.0.0": "127.0.0.1", "::": "::1" };
 
 export class ConsoleUser {
   static readonly #all = new Map<string, ConsoleUser>();
@@ -64,7 +64,7 @@ export class ConsoleUser {
     // Inside a container, the broker's advertised address may lead nowhere.
     const isOwn = host === advertised.host && port === advertised.port;
     if (isOwn) {
-      host = loopbackOf[bound.host] ?? bound.host;
+      host = isWildcard(bound.host) ? "127.0.0.1" : bound.host;
       port = bound.port;
     }
     const { socket, serverCertificate } = await connectInterBroker({

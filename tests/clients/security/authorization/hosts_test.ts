@@ -1,7 +1,7 @@
 /** Compares the hosts of ACLs with Apache Kafka 4.4, the first with CIDR ranges (KIP-1276). */
 
 import assert from "node:assert/strict";
-import { listenOn } from "../../../../lib/network/server/listener_sockets.ts";
+import { listenOn } from "../../../../lib/base/listener_sockets.ts";
 import { aclToWire } from "../../../../lib/security/authorization/acl_wire.ts";
 import { aclOf, type Loose, LooseClient } from "../../../support/clients/loose_client.ts";
 import { RawClient } from "../../../support/clients/raw_client.ts";

@@ -2,6 +2,7 @@
 
 import * as z from "zod";
 import type { HostAndPort } from "../../../../base/ip_address.ts";
+import { formatAddress } from "../../../../base/ip_address.ts";
 import { stateOfFolder } from "../../../../base/observability/health.ts";
 import { version } from "../../../../base/version.ts";
 import { nodeIdOf } from "../../../../cluster/membership/broker_record.ts";
@@ -38,7 +39,7 @@ async function picture(_: unknown, client: ClusterClient, consoleUser: ConsoleUs
       const measured = workers.flatMap((one) => statuses.get(one.nodeId) ?? []);
       return {
         nodeId,
-        address: live ? `${live.host}:${live.port}` : addressOf(report!, reported, brokers[0]),
+        address: live ? formatAddress(live) : addressOf(report!, reported, brokers[0]),
         state: report ? stateOfBroker(report) : "up",
         isController: nodeId === controllerId,
         workers: workers.length,
@@ -57,7 +58,7 @@ async function picture(_: unknown, client: ClusterClient, consoleUser: ConsoleUs
 
 /** Returns a broker's address on the listener that `live` is an address of. */
 function addressOf({ addresses, host }: BrokerRow, all: readonly BrokerRow[], live: HostAndPort | undefined): string {
-  const listener = all.flatMap((one) => one.addresses).find((one) => one.endsWith(`//${live?.host}:${live?.port}`))
+  const listener = all.flatMap((one) => one.addresses).find((one) => live && one.endsWith(`//${formatAddress(live)}`))
     ?.split(":")[0];
   return (addresses.find((one) => one.startsWith(`${listener}:`)) ?? addresses[0] ?? host).replace(/^.*\/\//, "");
 }

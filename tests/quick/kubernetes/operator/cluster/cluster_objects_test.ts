@@ -189,3 +189,16 @@ Deno.test("With storage.claimName, brokers mount that claim and no PersistentVol
     "shared",
   );
 });
+
+Deno.test("Internal Services ask for both address families, and an IPv6 bootstrap address has brackets", () => {
+  const { named } = objectsOf();
+  for (const name of ["events-brokers", "events-bootstrap"]) {
+    assert.equal(named("Service", name).spec.ipFamilyPolicy, "PreferDualStack");
+  }
+  const listeners = [{ name: "plain", port: 9092 }, { name: "out", port: 9094, type: "loadbalancer" }];
+  const balancer = { name: "b", listener: "out", nodeId: null, host: "fd00::7", port: 9094, workers: 1 };
+  assert.equal(
+    bootstrapAddresses("events", "ns", cluster({ listeners }).spec, [balancer])[1].address,
+    "[fd00::7]:9094",
+  );
+});
