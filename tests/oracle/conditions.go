@@ -27,6 +27,12 @@ func (p *pair) isKnown(at int, d difference) bool {
 	return false
 }
 
+func namesTopicRetention(configs any) bool {
+	return slices.ContainsFunc(valuesOf[string](configs, "Name"), func(name string) bool {
+		return name == "cleanup.policy" || strings.HasPrefix(name, "retention.")
+	})
+}
+
 func (p *pair) conditions(at int, d difference) map[string]bool {
 	step := p.script[at]
 	all := map[string]bool{"Kafka is 3.9": *setupName == "legacy", "Kafka says 0": d.a == int64(0), "kaas says 0": d.b == int64(0), "kaas says now": d.b == int64(now)}
@@ -49,6 +55,13 @@ func (p *pair) conditions(at int, d difference) map[string]bool {
 		all["a resource is named twice"] = len(r.Resources) > len(valuesOf[string](r, "ResourceName"))
 		all["the cluster-wide settings lose min.insync.replicas"] = slices.ContainsFunc(r.Resources, func(one kmsg.AlterConfigsRequestResource) bool {
 			return one.ResourceType == kmsg.ConfigResourceTypeBroker && one.ResourceName == "" && !slices.Contains(valuesOf[string](one.Configs, "Name"), "min.insync.replicas")
+		})
+		all["a broker gets a topic's retention"] = slices.ContainsFunc(r.Resources, func(one kmsg.AlterConfigsRequestResource) bool {
+			return one.ResourceType == kmsg.ConfigResourceTypeBroker && namesTopicRetention(one.Configs)
+		})
+	case *kmsg.IncrementalAlterConfigsRequest:
+		all["a broker gets a topic's retention"] = slices.ContainsFunc(r.Resources, func(one kmsg.IncrementalAlterConfigsRequestResource) bool {
+			return one.ResourceType == kmsg.ConfigResourceTypeBroker && namesTopicRetention(one.Configs)
 		})
 	case *kmsg.DescribeConfigsRequest:
 		configs, _ := d.a.([]any)

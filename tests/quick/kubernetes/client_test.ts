@@ -56,4 +56,5 @@ Deno.test("The Kubernetes client drops a connection after a timeout", { ignore: 
   for (let attempt = 0; attempt < 50; attempt++) resource ??= await api.get(kafkaTopics, "t").catch(() => null);
   ended.resolve();
   assert.equal(resource?.metadata.name, "t");
+  assert.deepEqual(api.certificateStores.map((store) => store.pem()), [pki.read("ca.crt"), ""]);
 });
