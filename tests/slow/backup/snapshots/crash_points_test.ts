@@ -24,7 +24,8 @@ const operations: Record<string, { run(broker: Broker): Promise<unknown>; betwee
   "a deletion and an undelete": {
     async run({ topics, recovery }) {
       if (topics.get("t")) assert.equal(await topics.delete(topics.get("t")!), null);
-      if (!topics.get("u")) await recovery.undelete({ topic: "t", topicId: ZERO_UUID, newName: "u", replaces: false });
+      const order = { topic: "t", topicId: ZERO_UUID, newName: "u", replaces: false, movesGroup: () => true };
+      if (!topics.get("u")) await recovery.undelete(order);
     },
     between: [ORIGINAL, ""],
     after: "u: a,b at 2",
