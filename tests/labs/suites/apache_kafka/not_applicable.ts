@@ -148,6 +148,15 @@ const differences: Rule[] = [
     "ShareGroupHeartbeatRequestTest\\$\\w+.testShareGroupHeartbeat(IsAccessibleWhenShareGroupIsEnabled|WithMultipleMembers)",
   ],
   [
+    "a small group does not wait for the default assignment interval",
+    "ConsumerGroupHeartbeatRequestTest.testConsumerGroupHeartbeatRebalance",
+    "ConsumerProtocolMigrationTest.test(DowngradeMigrationPolicy|OnlineMigrationWith\\w+AssignmentStrategyAnd\\w+Members)",
+  ],
+  [
+    "Metadata answers with the topic that it creates",
+    "MetadataRequestTest.testAuto(TopicCreation|CreateTopicWithInvalidReplicationFactor)",
+  ],
+  [
     "members are in the order of joining",
     "ConsumerGroupDescribeRequestTest.testConsumerGroupDescribeWithNewGroupCoordinator",
   ],
