@@ -30,6 +30,11 @@ export class ConnectionWaits {
     return promise;
   }
 
+  /** The number of waits that have not ended. */
+  get size(): number {
+    return this.#pending.size;
+  }
+
   get isClosed(): boolean {
     return this.#isClosed;
   }

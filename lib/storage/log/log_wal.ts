@@ -99,6 +99,11 @@ export class LogWal implements WalLog {
     return true;
   }
 
+  /** Has the commit that this log is queued for, if any, begin early. */
+  expedite(): void {
+    if (this.#isQueued) this.#wal.pipeline.expedite();
+  }
+
   takePiece(nowMs: number): CommittedPiece | null {
     if (!this.#hasPointer || !this.#hasSmallPiece()) {
       this.refused();

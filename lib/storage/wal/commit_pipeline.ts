@@ -4,13 +4,18 @@
  * On a network volume, a sync is slow because of latency rather than load. So a commit need not wait for the previous
  * one. Commits start at even intervals, at most {@link LANES} within the duration of one sync. On a fast disk, each
  * commit ends before the next may start.
+ *
+ * Volumes limit or bill their syncs, so overlapping commits start at least {@link MIN_INTERVAL_MS} apart on average. An
+ * *expedited* commit does not wait for its interval, as long as earlier, longer intervals keep that average.
  */
 
 import type { Clock } from "../../base/clock.ts";
 import { LANES } from "./commit_table.ts";
 
 /** Commits overlap only if a sync takes at least this long. Timers cannot measure shorter intervals. */
-const SLOW_SYNC_MS = 2;
+const MIN_INTERVAL_MS = 2;
+/** The most time that long intervals can save for expedited commits. Bounds a burst to two extra commits. */
+const MAX_SAVED_MS = 2 * MIN_INTERVAL_MS;
 /** The volume's round trip is the fastest of this many recent syncs. The rest may have met a busy disk or thread. */
 const SAMPLES = 16;
 
@@ -20,9 +25,13 @@ export class CommitPipeline {
   #roundTripMs = 0;
   #inFlight = 0;
   #lastBeganMs = -Infinity;
+  /** By how much the recent intervals exceeded the minimum, in sum. */
+  #savedMs = 0;
+  #isExpedited = false;
   /** Resolves to whether the latest commit is durable. */
   #last = Promise.resolve(true);
-  #onCompleted: (() => void) | null = null;
+  /** Makes the caller of {@link whenReady} ask again. */
+  #wake = () => {};
 
   constructor(private readonly clock: Clock) {}
 
@@ -32,7 +41,7 @@ export class CommitPipeline {
 
   /** Whether commits gain from overlapping on this volume. */
   get isSlow(): boolean {
-    return this.#roundTripMs >= SLOW_SYNC_MS;
+    return this.#roundTripMs >= MIN_INTERVAL_MS;
   }
 
   /** Resolves when the commits so far have completed. */
@@ -46,16 +55,23 @@ export class CommitPipeline {
     this.#roundTripMs = Math.min(...this.#syncsMs);
   }
 
+  /** Asks for the next commit to begin as early as the bound on syncs allows. */
+  expedite(): void {
+    this.#isExpedited = true;
+    this.#wake();
+  }
+
   /** Returns null if a commit may begin now, or else a promise after which to ask again. For one caller at a time. */
   whenReady(): Promise<void> | null {
     if (this.#inFlight === 0) return null;
-    const spacingMs = Math.max(this.#roundTripMs / LANES, SLOW_SYNC_MS);
-    const waitMs = Math.round(this.#lastBeganMs + spacingMs - this.clock.monotonicMs());
+    const evenMs = Math.max(this.#roundTripMs / LANES, MIN_INTERVAL_MS);
+    const intervalMs = this.#isExpedited ? MIN_INTERVAL_MS - this.#savedMs : evenMs;
+    const waitMs = Math.round(this.#lastBeganMs + intervalMs - this.clock.monotonicMs());
     const hasLane = this.#inFlight < LANES;
     if (hasLane && waitMs <= 0) return null;
     return new Promise((resolve) => {
       const timer = hasLane ? this.clock.schedule(waitMs, resolve) : null;
-      this.#onCompleted = () => {
+      this.#wake = () => {
         timer?.cancel();
         resolve();
       };
@@ -69,13 +85,16 @@ export class CommitPipeline {
    */
   add(writing: Promise<boolean>, complete: (isDurable: boolean) => void): void {
     const earlier = this.#inFlight++ > 0 ? this.#last : true;
-    const beganMs = this.#lastBeganMs = this.clock.monotonicMs();
+    const beganMs = this.clock.monotonicMs();
+    const savedMs = this.#savedMs + (beganMs - this.#lastBeganMs) - MIN_INTERVAL_MS;
+    this.#savedMs = Math.min(Math.max(savedMs, 0), MAX_SAVED_MS);
+    this.#lastBeganMs = beganMs;
+    this.#isExpedited = false;
     this.#last = writing.then(async (isWritten) => {
       if (isWritten) this.noteSync(this.clock.monotonicMs() - beganMs);
       const isDurable = await earlier && isWritten;
       this.#inFlight--;
-      this.#onCompleted?.();
-      this.#onCompleted = null;
+      this.#wake();
       complete(isDurable);
       return isDurable;
     });

@@ -68,6 +68,10 @@ type PartitionReply = ProduceResponse["responses"][number]["partitionResponses"]
 /** The steps for so many small, uncompressed batches share one turn of the scheduler and one reading of the clock. */
 const CHEAP_STEPS = 32;
 const CHEAP_BYTES = 16 * 1024;
+/** The default of `max.in.flight.requests.per.connection`, and its limit for an idempotent producer. */
+const WINDOW_REQUESTS = 5;
+/** Half of the default `batch.size`. A producer with smaller batches loses nothing by waiting: its next batches grow. */
+const FULL_BATCH_BYTES = 8 * 1024;
 /** From this version on, producing to a partition adds it to the transaction (KIP-890). */
 const JOINS_SINCE = 12;
 /** First version whose clients know KAFKA_STORAGE_ERROR. */
@@ -388,8 +392,15 @@ class Production {
     log.whenDurable(
       new PendingBatch(appended.ticket, { broker, topic, destination, reply, origin, apiVersion, unsettled }),
     );
+    if (batch.length >= FULL_BATCH_BYTES && this.#fillsWindow) log.expedite();
     const lacksTime = appended.kind === "duplicate" && topic.settings["message.timestamp.type"] === "LogAppendTime";
     if (lacksTime) this.#untimed.push({ log, reply });
+  }
+
+  /** Whether the producer probably can send nothing after this request until it gets a response. */
+  get #fillsWindow(): boolean {
+    const earlierRequests = this.context.connectionState.waits.size;
+    return earlierRequests + 1 === WINDOW_REQUESTS;
   }
 
   /** Returns the error for a batch that must follow an earlier one, or that carries a prompt; otherwise NONE. */

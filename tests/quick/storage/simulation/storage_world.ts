@@ -195,6 +195,7 @@ export class World {
       return null;
     }
     demand(nextOffset(batch) === outcome.lastOffset + 1, "the outcome names another last offset than the batch has");
+    if (outcome.ticket % 3 === 0) leader.log.expedite();
     const sent = this.history.appended(batch, { fenced: leader.deposed, produced });
     this.note(
       `appended ${sent.baseOffset}..${

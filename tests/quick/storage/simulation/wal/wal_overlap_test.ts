@@ -54,6 +54,53 @@ Deno.test("On a slow volume, one busy partition waits for little more than one s
   await world.survivesCrash();
 });
 
+Deno.test("A full window is covered by a sync at once, while a trickle waits to share the next", async () => {
+  const { world, leader } = await WalWorld.create({ partitions: 1 });
+  await leader.write();
+  await world.pass(10, 10);
+  leader.counters.commits = 0;
+  leader.disk.before = (call) => call.startsWith("sync") && sleep(world.clock, SYNC_MS);
+  const writes = [];
+  const commits = [];
+  for (const fillsWindow of [false, false, true, false, true, true]) {
+    leader.expedites = fillsWindow;
+    writes.push(leader.write());
+    await world.disk.settle();
+    commits.push(leader.counters.commits);
+  }
+  assert.deepEqual(commits, [1, 1, 2, 2, 3, 3], "the last window finds the saved time spent");
+  await Promise.all([...writes, world.pass(2 * SYNC_MS, 1)]);
+  await world.survivesCrash();
+});
+
+for (const syncMs of [3, SYNC_MS]) {
+  Deno.test(`With syncs of ${syncMs} ms, no mix of full windows and trickles exceeds the bound on syncs`, () =>
+    forEachSeed(5, async (seed) => {
+      const { world, leader } = await WalWorld.create({ partitions: 2, seed });
+      await leader.write();
+      leader.disk.before = (call) => call.startsWith("sync") && sleep(world.clock, syncMs);
+      const writes = [];
+      const commitsByMs = [leader.counters.commits];
+      for (let ms = 0; ms < 100; ms++) {
+        for (let count = world.random.between(0, 3); count > 0; count--) {
+          leader.expedites = world.random.chance(0.7);
+          writes.push(leader.write([world.random.between(0, 1)]));
+          await world.disk.settle();
+        }
+        await world.pass(1, 1);
+        commitsByMs.push(leader.counters.commits);
+      }
+      for (let from = 0; from < commitsByMs.length; from++) {
+        for (let to = from + 1; to < commitsByMs.length; to++) {
+          const bound = Math.min((to - from) / 2 + 3, LANES * ((to - from) / syncMs + 1));
+          assert.ok(commitsByMs[to] - commitsByMs[from] <= bound, `too many commits from ${from} to ${to} ms`);
+        }
+      }
+      await Promise.all([...writes, world.pass(3 * syncMs, 1)]);
+      await world.survivesCrash();
+    }));
+}
+
 Deno.test("One busy partition on a fast disk, and lone records on a slow volume, stay out of the WAL", async () => {
   const { world, leader } = await WalWorld.create({ partitions: 1, fewLogs: WAL_LIMITS.fewLogs });
   leader.disk.before = (call) => call.startsWith("sync") && sleep(world.clock, 1);

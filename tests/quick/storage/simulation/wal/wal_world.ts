@@ -135,10 +135,13 @@ export class WalNode {
   readonly wal: WriteAheadLog;
   hasSession = true;
   roomBytes = Infinity;
+  /** Whether each write fills its producer's window. Initially true in the worlds of odd seeds. */
+  expedites: boolean;
   readonly #logger = { ...silentLogger, error: (message: string) => void this.world.errors.push(message) };
 
   constructor(private readonly world: WalWorld, nodeId: number, readonly disk: WatchedDisk) {
-    const { clock, random, options: { fewLogs = 0, setBytes = 1_000_000 } } = world;
+    const { clock, random, options: { fewLogs = 0, setBytes = 1_000_000, seed = 0 } } = world;
+    this.expedites = seed % 2 === 1;
     this.barrier = new CommitBarrier(clock, () => this.hasSession, () => this.hasSession);
     this.wal = new WriteAheadLog({
       disk,
@@ -178,6 +181,7 @@ export class WalNode {
       const value = `<${++world.counter}>`.padEnd(valueBytes, ".");
       const timestamp = world.clock.wallMs();
       const outcome = this.logs[index].append(buildBatch({ timestamp, records: [{ value }] }), timestamp);
+      if (this.expedites) this.logs[index].expedite();
       if (outcome.kind === "refused" || await this.logs[index].durable(outcome.ticket) !== ErrorCode.NONE) return false;
       assert.ok(!world.acknowledged[index].has(outcome.baseOffset), "an acknowledged offset is lost");
       world.acknowledged[index].set(outcome.baseOffset, value);
