@@ -217,6 +217,11 @@ export class GroupModel {
     this.world.jumpWall();
     await this.world.pass(ms);
     this.#settleAll(fromMs);
+    if (this.world.stateOf(GROUP) !== undefined) return;
+    // The expiry check after a start removes an empty group without offsets. Its generations then begin anew.
+    assert.equal(this.#committed.size, 0, "a group with offsets was removed");
+    this.#generations.clear();
+    this.#highest = 0;
   }
 
   async #crash(): Promise<void> {
