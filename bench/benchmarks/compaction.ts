@@ -18,18 +18,18 @@ import { Compression } from "../../lib/protocol/records/batch.ts";
 import { buildBatch } from "../../lib/protocol/records/record.ts";
 import { ZERO_UUID } from "../../lib/protocol/schema.ts";
 import { RawClient } from "../../tests/support/clients/raw_client.ts";
-import { Brokers, type MeasuredBroker } from "../support/brokers.ts";
+import { Brokers, type MeasuredBroker, UNSYNCED } from "../support/brokers.ts";
 import { numberFlag, onlyFlag, roundsFlag, withoutKafkaFlag } from "../support/flags.ts";
 import { cpuSeconds, findTools, median, output, pause, type Tools } from "../support/tools.ts";
+import { warmUp } from "../support/warm_up.ts";
 
 const BATCH_RECORDS = 100;
 const VALUE_BYTES = 200;
 const BATCHES_ON_THE_WAY = 50;
 const CODECS = ["none", "lz4", "zstd"] as const;
 const RATE = 1000;
-const RELAXED = ["unsynced.acks.enable=true", "log.flush.interval.messages=1000000000"];
 const LATENCY_SECONDS = 8;
-/** Rounds that do not count: brokers that have just started compile what they run, on threads that serve nobody. */
+/** Rounds that do not count: after the warm-up of produce, brokers still have to compile compaction and retention. */
 const WARM_UP_ROUNDS = 3;
 /**
  * How often one looks whether a pass has ended, in ms. It takes a CPU 0.25 ms: done often beside producers, on two cores, it
@@ -64,7 +64,7 @@ export const compactionBenchmark = new Command("compaction")
     const brokers = await Brokers.open(tools);
     try {
       const settings = ["log.cleaner.backoff.ms=100", "log.retention.check.interval.ms=100"];
-      const measured = [await brokers.kaas("kaas", undefined, flags.synced ? settings : [...settings, ...RELAXED])];
+      const measured = [await brokers.kaas("kaas", undefined, flags.synced ? settings : [...settings, ...UNSYNCED])];
       if (!flags.withoutKafka) {
         measured.unshift(await brokers.kafka("kafka", flags.synced ? "fsync" : "default", settings));
       }
@@ -94,12 +94,16 @@ async function measureSpeed(
   );
   for (const codec of CODECS) {
     const figures = new Map<string, Passed[]>(measured.map(({ name }) => [name, []]));
+    const pass = async (broker: MeasuredBroker) => {
+      const topic = `${codec}-${crypto.randomUUID()}`;
+      await fill(broker, topic, { records, keys, codec, segmentBytes });
+      return await compact(broker, topic, LOOK_EVERY_MS.forSpeed);
+    };
+    for (const broker of measured) {
+      await warmUp({ members: [broker], unit: "s", round: async () => (await pass(broker)).seconds });
+    }
     for (let round = 0; round < rounds; round++) {
-      for (const broker of measured) {
-        const topic = `${codec}-${round}`;
-        await fill(broker, topic, { records, keys, codec, segmentBytes });
-        figures.get(broker.name)!.push(await compact(broker, topic, LOOK_EVERY_MS.forSpeed));
-      }
+      for (const broker of measured) figures.get(broker.name)!.push(await pass(broker));
     }
     for (const [name, passes] of figures) console.log(`| ${codec} | ${name} | ${cellsOf(passes)} |`);
   }
@@ -114,6 +118,7 @@ async function measureLatency(
   console.log(`\nAcknowledgements at ${RATE} records/s, ms:\n\n| broker | meanwhile | p50 | p99 |\n|---|---|---|---|`);
   for (const broker of measured) {
     const figures = { nothing: [] as Latency[], compaction: [] as Latency[], retention: [] as Latency[] };
+    await warmUp({ members: [broker], unit: "ms", round: async () => (await latency(tools, broker, 3)).p50 });
     for (let round = 0; round < WARM_UP_ROUNDS + rounds; round++) {
       const topic = `meanwhile-${round}`;
       await fill(broker, topic, { records, keys, codec: "lz4", segmentBytes });

@@ -23,7 +23,8 @@ import { RawClient } from "../../tests/support/clients/raw_client.ts";
 import { commitOf, joinOf } from "../../tests/support/groups/group_requests.ts";
 import { Brokers, kaasCommand, type MeasuredBroker } from "../support/brokers.ts";
 import { baselineFlag, numberFlag, onlyFlag, roundsFlag, withoutKafkaFlag } from "../support/flags.ts";
-import { findTools, median } from "../support/tools.ts";
+import { cpuSeconds, findTools, median } from "../support/tools.ts";
+import { warmUp } from "../support/warm_up.ts";
 
 const HEARTBEAT_EVERY_MS = 3_000;
 const SESSION_MS = 1_800_000;
@@ -36,6 +37,8 @@ const CONNECTIONS = 50;
 const REBALANCING_MEMBERS = 100;
 const REBALANCED_PARTITIONS = 1_000;
 const TOPIC = "bench";
+/** The length of a round in the warm-up. */
+const WARM_UP_SECONDS = 3;
 const MS_PER_TICK = 10;
 
 interface Options {
@@ -65,15 +68,18 @@ export const groupsBenchmark = new Command("groups")
         await brokers.kaas("kaas", kaasCommand(), settings),
       ];
       for (const broker of all) await prepare(broker);
-      console.log(`Medians of ${flags.rounds} rounds after a warm-up round, brokers in turn.\n`);
+      console.log(`Medians of ${flags.rounds} rounds after a warm-up, brokers in turn.\n`);
       console.log("| load | broker | figure | median | min | max |\n|---|---|---|---|---|---|");
       for (const name of flags.only) {
         const figures = new Map<string, number[]>();
-        for (let round = 0; round <= flags.rounds; round++) {
+        for (const broker of all) {
+          const round = async () =>
+            Object.values(await measures[name](broker, { ...flags, seconds: WARM_UP_SECONDS }))[0];
+          await warmUp({ members: [broker], unit: name === "rebalance" ? "ms" : "/s", round });
+        }
+        for (let round = 0; round < flags.rounds; round++) {
           for (const broker of all) {
             const measured = await measures[name](broker, flags);
-            // Round 0 warms up.
-            if (round === 0) continue;
             for (const [figure, value] of Object.entries(measured)) {
               const key = `${name} | ${broker.name} | ${figure}`;
               figures.set(key, [...figures.get(key) ?? [], value]);
@@ -301,11 +307,6 @@ function close(clients: readonly RawClient[]): void {
 
 /** CPU time of a process from now on, in ms, in the steps of the kernel's clock (10 ms). */
 function cpuClock({ pid }: MeasuredBroker): () => number {
-  const read = () => {
-    // Behind the name, which is in parentheses: state is the first field, user and system time are the 12th and 13th.
-    const fields = Deno.readTextFileSync(`/proc/${pid}/stat`).split(") ")[1].split(" ");
-    return (Number(fields[11]) + Number(fields[12])) * 10;
-  };
-  const before = read();
-  return () => read() - before;
+  const before = cpuSeconds(pid);
+  return () => 1000 * (cpuSeconds(pid) - before);
 }

@@ -1,13 +1,12 @@
 /** kaas on real NFS, in the lab of tests/labs/nfs/lab. Guests are slow: trust counts and ratios, not times. */
 
 import { Command } from "@commander-js/extra-typings";
-import { type Guest, Lab, MOUNT, outputOf } from "../../tests/labs/nfs/lab/lab.ts";
+import { type Guest, Lab } from "../../tests/labs/nfs/lab/lab.ts";
 import { type LabBroker, LabCluster, TIMEOUT_MS } from "../../tests/labs/nfs/lab/lab_cluster.ts";
 import { Load } from "../../tests/support/brokers/cluster_load.ts";
 import { adminText } from "../../tests/support/processes/admin.ts";
-import type { KafkaMode } from "../support/brokers.ts";
 import { numberFlag, onlyFlag } from "../support/flags.ts";
-import { findTools, kload, output, pause, type Tools } from "../support/tools.ts";
+import { findTools, kload, pause } from "../support/tools.ts";
 
 const IDLE_MS = 20_000;
 /** For the work that follows a change. */
@@ -109,34 +108,25 @@ const rows: Record<string, (cluster: LabCluster) => Promise<string>> = {
   // One broker at a time has the machine, so this row comes last.
   async "latency: ack p50 at 300 records/s, +4 ms"({ lab, brokers: [broker, ...others] }) {
     const tools = await findTools();
-    const medians = async (port: number) => {
-      const median = async (partitions: number, duration: string): Promise<number> => {
-        const scenario =
-          `latency --topic latency-${partitions} --partitions ${partitions} --rate 300 --duration ${duration}`;
-        return (await kload(tools, `${broker.host}:${port}`, scenario)).ack_ms.p50;
-      };
-      // The warm-up also creates the topics.
-      for (const partitions of [1, 32]) await median(partitions, "5s");
-      await lab.delay(4);
-      const results = { one: await median(1, "12s"), many: await median(32, "12s") };
-      await lab.delay(0);
-      return results;
+    const median = async (partitions: number, duration: string): Promise<number> => {
+      const scenario =
+        `latency --topic latency-${partitions} --partitions ${partitions} --rate 300 --duration ${duration}`;
+      return (await kload(tools, `${broker.host}:${broker.port}`, scenario)).ack_ms.p50;
     };
     for (const other of others) await other.stop("TERM");
-    const kaas = await medians(broker.port);
-    await broker.stop("TERM");
-    await startKafkaBeside(broker, tools, "fsync");
-    const kafka = await medians(9000);
-    return `32 partitions: ${kaas.many} ms, **${
-      (kaas.many / kafka.many).toFixed(3)
-    }×** Kafka with fsync (${kafka.many} ms), ` +
-      `**${(kaas.many / kaas.one).toFixed(1)}×** one partition (${kaas.one} ms; Kafka ${kafka.one} ms)`;
+    // The warm-up also creates the topics.
+    for (const partitions of [1, 32]) await median(partitions, "5s");
+    await lab.delay(4);
+    const one = await median(1, "12s");
+    const many = await median(32, "12s");
+    await lab.delay(0);
+    return `32 partitions: ${many} ms, **${(many / one).toFixed(1)}×** one partition (${one} ms)`;
   },
 };
 
 export const nfsBenchmark = new Command("nfs")
   .description(
-    "In the NFS lab: operations, throughput, outages after a power cut, and latency beside Kafka. Needs root",
+    "In the NFS lab: operations, throughput, outages after a power cut, and latency. Needs root",
   )
   .addOption(onlyFlag(Object.keys(rows)))
   .option("--mount <options>", "mount options")
@@ -281,15 +271,4 @@ function describe(counts: Counts): string {
 
 function seconds(ms: number): string {
   return `${(ms / 1000).toFixed(1)} s`;
-}
-
-/** Starts Apache Kafka on port 9000 of a broker's guest, with its data on the same mount. */
-export async function startKafkaBeside(broker: LabBroker, tools: Tools, mode: KafkaMode): Promise<void> {
-  const libs = (await output(tools.kafka, ["fetch"])).trim();
-  await outputOf(broker.guest.spawn(
-    ...["env", `PATH=${Deno.env.get("PATH")}`, `KAFKA_LIBS=${libs}`, "HEAP=512m"],
-    ...[tools.kafka, "start", "9000", `${MOUNT}/kafka`, mode],
-    "listeners=PLAINTEXT://0.0.0.0:9000,CONTROLLER://127.0.0.1:19000",
-    `advertised.listeners=PLAINTEXT://${broker.host}:9000`,
-  ));
 }

@@ -13,6 +13,7 @@ import { createTopic } from "../support/create_topic.ts";
 import { baselineFlag, numberFlag, onlyFlag, roundsFlag, withoutKafkaFlag } from "../support/flags.ts";
 import { failoverSeconds, writeToAll, writtenBack } from "../support/many_partitions.ts";
 import { cpuSeconds, findTools, kload, median, pause, secondsOf, slowSyncs, type Tools } from "../support/tools.ts";
+import { warmUp } from "../support/warm_up.ts";
 
 interface Run {
   readonly tools: Tools;
@@ -128,10 +129,10 @@ async function failOverThird({ brokers, command, largePartitions }: Run): Promis
 
 async function latencyOf(tools: Tools, broker: MeasuredBroker, load: string): Promise<Figures> {
   const run = (seconds: number) => kload(tools, bootstrapOf([broker]), `${load} --duration ${seconds}s`);
-  await run(10);
+  const p50Of = ({ ack_ms, e2e_ms }: Awaited<ReturnType<typeof run>>): number => (e2e_ms ?? ack_ms).p50;
+  await warmUp({ members: [broker], unit: "ms", round: () => run(3).then(p50Of) });
   const cpuBefore = cpuSeconds(broker.pid);
-  const { ack_ms, e2e_ms } = await run(20);
-  const figures = { "p50, ms": (e2e_ms ?? ack_ms).p50, "CPU, s": cpuSeconds(broker.pid) - cpuBefore };
+  const figures = { "p50, ms": p50Of(await run(20)), "CPU, s": cpuSeconds(broker.pid) - cpuBefore };
   Deno.kill(broker.pid, "SIGKILL");
   return figures;
 }

@@ -5,32 +5,30 @@ import { Argument, Command } from "@commander-js/extra-typings";
 import { version } from "../../lib/base/version.ts";
 import { readSource } from "../../tests/support/source/source_files.ts";
 import type { Results } from "../results/figures.ts";
-import { keyed, keyedNfs, keyedRate } from "../results/keyed.ts";
+import { keyed, keyedNfs } from "../results/keyed.ts";
 import { busyFailover, fullFailover, smallFailover } from "../results/lost_broker.ts";
 import { large, restart } from "../results/many_partitions.ts";
 import { nodes } from "../results/nodes.ts";
 import { labelOf, resultFiles } from "../results/page.ts";
 import { producerPerf } from "../results/producer_perf.ts";
 import { inThreeRounds, type Measure } from "../results/rows.ts";
-import { failover, local, nfs, queues, start, sync } from "../results/sections.ts";
+import { local, queues, replicated, start, sync } from "../results/sections.ts";
 import { withBrokers } from "../support/brokers.ts";
 import { findTools } from "../support/tools.ts";
 
 /** In the order of the page. The sections without `inThreeRounds` have rounds of their own. */
 const sections: Record<string, Measure> = {
-  "producer-perf": inThreeRounds(producerPerf),
+  "producer-perf": producerPerf,
   local,
-  keyed: inThreeRounds(keyed),
-  "keyed-rate": inThreeRounds(keyedRate),
-  queues,
-  nfs,
+  replicated,
+  keyed,
+  sync,
   "keyed-nfs": inThreeRounds(keyedNfs),
-  failover,
-  "busy-failover": inThreeRounds(busyFailover),
+  queues,
   "small-failover": inThreeRounds(smallFailover),
+  "busy-failover": inThreeRounds(busyFailover),
   "full-failover": inThreeRounds(fullFailover),
   nodes: inThreeRounds(nodes),
-  sync: inThreeRounds(sync),
   start,
   restart: inThreeRounds(restart),
   large: inThreeRounds(large),

@@ -1,10 +1,14 @@
 /** The content of `figures.json`: its shape, and the names by which generated pages find a figure. */
 
+import type { WarmUp } from "../support/warm_up.ts";
+
 /** The names of the compared brokers. */
 export const KAAS = "kaas";
+export const WITHOUT_SYNCS = "kaas without syncs";
 export const FSYNC = "Kafka with fsync";
 export const DEFAULTS = "Kafka's defaults";
 export const TWO_REPLICAS = "Kafka with two replicas";
+export const THREE_REPLICAS = "Kafka with three replicas";
 
 export interface Figure {
   readonly name: string;
@@ -14,14 +18,14 @@ export interface Figure {
   readonly partitions?: number;
   /** The result of each round, by broker or another heading of a column. */
   readonly rounds: Record<string, number[]>;
+  /** By column: the rounds that came before, for each start of its brokers. Only the first figure of a load has them. */
+  warmUps?: Record<string, WarmUp[]>;
 }
 
 export interface Section {
   readonly title: string;
   /** What was measured, and how. Markdown. */
   readonly note: string;
-  /** Set if the section is in the README's table of waits: what the lost broker had. */
-  readonly lostBroker?: { readonly partitions: number; readonly gigabytes: number };
   readonly figures: readonly Figure[];
 }
 

@@ -12,6 +12,7 @@ import {
 } from "../support/brokers.ts";
 import { leadersOf } from "../support/steady_producer.ts";
 import { evictScript, kload, output, pause, secondsOf, slowSyncs, type Tools } from "../support/tools.ts";
+import { warmUp } from "../support/warm_up.ts";
 import { FAULTS, KAAS, longestWaitIn, TWO_REPLICAS } from "./figures.ts";
 import { type Measure, Rows } from "./rows.ts";
 
@@ -29,7 +30,10 @@ interface Load {
   readonly gigabytes: number;
   /** Of both brokers together. */
   readonly recordsPerSecond: number;
-  readonly warmUpSeconds: number;
+  /** How long the measured run goes on before the fault is prepared. */
+  readonly leadSeconds: number;
+  /** Whether Kafka is measured too. Both systems are then warmed up first. */
+  readonly isCompared: boolean;
 }
 
 /** The survivor is the controller. */
@@ -45,84 +49,99 @@ const CLUSTERS = {
     return lease.includes(`"kaas-${first.nodeId}"`) ? [first, second] : [second, first];
   },
   async [TWO_REPLICAS](brokers: Brokers): Promise<Pair> {
-    const environment = ["JAVA_TOOL_OPTIONS=-XX:TieredStopAtLevel=1"];
-    const [first, second] = await brokers.kafkaCluster("kafka", 2, "default", [], { controllers: 1, environment });
+    const [first, second] = await brokers.kafkaCluster("kafka", 2, "default", [], { controllers: 1 });
     return [first, second];
   },
 };
 
-export const busyFailover = section(
-  "Losing a busy broker",
-  { partitions: 1000, gigabytes: 0, recordsPerSecond: 500, warmUpSeconds: 40 },
-  `Two brokers with default sessions share a machine and its disk, and lead 1,000 partitions each. One franz-go producer
-spreads 500 records/s of 1,000 bytes over all partitions, with \`acks=all\`. After 40 s to warm up and ${CALM_SECONDS} s for the rows
+export const smallFailover = section(
+  "Losing a broker",
+  { partitions: 12, gigabytes: 0, recordsPerSecond: 2000, leadSeconds: 1, isCompared: true },
+  `Two brokers with default sessions share a machine and its disk, and lead 12 partitions each. One franz-go producer
+spreads 2,000 records/s of 1,000 bytes over all partitions, with \`acks=all\`. After the warm-up and ${CALM_SECONDS} s for the rows
 "before", the broker that is not the controller gets SIGTERM (a stop), SIGKILL (a crash) or SIGSTOP (like a dead machine, it
 answers nothing). The load goes on for ${SECONDS_AFTER} s. A record's wait runs from when it was due until it is acknowledged.
 
-- The rate is one that both sustain on two cores. In a trial with 2,000 records/s and 20 s to warm up, Kafka was 10 s
-  behind before the fault.
 - The producer retries after at most 250 ms, and has \`MetadataMinAge\` at 50 ms. The default of 5 s can add that much to a wait.
 - After SIGSTOP, the producer asks a random broker for metadata. Half the time that is the silent one, which costs up to 30 s
-  more, with either system. So that row is a matter of chance, and three rounds may all fall on one side: a run with
-  2,000 records/s gave kaas 35 s three times, and Kafka 11 to 41 s.
-- Each sync of kaas is delayed by ${SYNC_DELAY_MS} ms; Kafka does not sync. A network volume would delay other file operations too.
-- Where little CPU was idle before the fault, the wait also measures this machine. Kafka's JVMs use only their quick compiler: in a
-  trial with 12 partitions each, the optimizing one filled both cores for 40 s, and left no more CPU idle afterwards.`,
+  more, with either system. So that row is a matter of chance, and three rounds may all fall on one side.
+- Each sync of kaas is delayed by ${SYNC_DELAY_MS} ms; Kafka does not sync. A network volume would delay other file operations too.`,
 );
 
-export const smallFailover = section(
-  "Losing a broker with few partitions",
-  { partitions: 12, gigabytes: 0, recordsPerSecond: 2000, warmUpSeconds: 5 },
-  "The same with 12 partitions on each broker, 2,000 records/s, and 5 s to warm up.",
+export const busyFailover = section(
+  "Losing a busy broker",
+  { partitions: 1000, gigabytes: 0, recordsPerSecond: 500, leadSeconds: 40, isCompared: false },
+  "The same for kaas alone, with 1,000 partitions on each broker, 500 records/s, and 40 s to warm up.",
 );
 
 export const fullFailover = section(
   "Losing a broker with full partitions",
-  { partitions: 50, gigabytes: 2, recordsPerSecond: 2000, warmUpSeconds: 5 },
-  "The same with 50 partitions on each broker, which have just received 2 GB in all. kaas's segments are not in the page cache.",
+  { partitions: 50, gigabytes: 2, recordsPerSecond: 2000, leadSeconds: 5, isCompared: false },
+  `The same for kaas alone, with 5 s to warm up. Each broker has 50 partitions, which have just received 2 GB in all. Their
+segments are not in the page cache.`,
 );
 
 function section(title: string, fullLoad: Load, note: string): Measure {
   return async ({ tools, isSmall }) => {
-    const load = isSmall ? { ...fullLoad, partitions: 2, gigabytes: 0.001, warmUpSeconds: 1 } : fullLoad;
+    const load = isSmall
+      ? { ...fullLoad, partitions: 2, gigabytes: fullLoad.gigabytes / 2000, leadSeconds: 1 }
+      : fullLoad;
     const rows = new Rows();
+    const rowOf = (name: string, unit: string) => ({ name, unit, partitions: load.partitions });
     for (const fault of FAULTS) {
-      for (const [column, start] of Object.entries(CLUSTERS)) {
+      for (const column of load.isCompared ? [KAAS, TWO_REPLICAS] as const : [KAAS] as const) {
         await output("sync", []);
         await withBrokers(tools, async (brokers) => {
-          const pair = await start(brokers);
-          const found = await measure(tools, column, pair, load, fault.signal)
-            .finally(() => pair.forEach((one) => one.kill()));
-          const add = (name: string, unit: string, value: number) =>
-            rows.add(column, { name, unit, partitions: load.partitions }, value);
-          add(longestWaitIn(fault), "s", found.longestWaitSeconds);
-          if (found.exitSeconds) add(`${fault.name}: time to exit`, "s", found.exitSeconds);
-          add(`${fault.name}: longest wait before`, "s", found.waitBeforeSeconds);
-          add(`${fault.name}: idle CPU before`, "%", found.idlePercent);
+          const pair = await CLUSTERS[column](brokers);
+          using _ = { [Symbol.dispose]: () => pair.forEach((one) => one.kill()) };
+          const producer = producerFor({ tools, column, pair, load });
+          if (load.isCompared && !isSmall) {
+            const row = rowOf(`${fault.name}: median wait before`, "ms");
+            const round = async () => (await producer.steadily(CALM_SECONDS)).ack_ms.p50;
+            const warmed = await warmUp({ members: pair, unit: row.unit, round });
+            rows.addWarmUp(column, row, warmed);
+            rows.add(column, row, warmed.values.at(-1)!);
+          }
+          const found = await measure(producer, pair, load, fault.signal);
+          rows.add(column, rowOf(longestWaitIn(fault), "s"), found.longestWaitSeconds);
+          if (found.exitSeconds) rows.add(column, rowOf(`${fault.name}: time to exit`, "s"), found.exitSeconds);
+          rows.add(column, rowOf(`${fault.name}: longest wait before`, "s"), found.waitBeforeSeconds);
+          rows.add(column, rowOf(`${fault.name}: idle CPU before`, "%"), found.idlePercent);
         });
       }
     }
-    const lostBroker = { partitions: load.partitions, gigabytes: load.gigabytes };
-    return { title, note, lostBroker, figures: rows.all };
+    return { title, note, figures: rows.all };
   };
 }
 
-async function measure(tools: Tools, column: string, [survivor, victim]: Pair, load: Load, signal: Deno.Signal) {
+/** Returns the two ways to write to the topic. The first run creates it. */
+function producerFor({ tools, column, pair, load }: { tools: Tools; column: string; pair: Pair; load: Load }) {
   const topic = `--topic t --partitions ${2 * load.partitions} --replication ${column === KAAS ? 1 : 2}`;
-  const run = (scenario: string) => kload(tools, bootstrapOf([survivor]), `${scenario} ${topic}`);
-  const write = (seconds: number) =>
-    run(`latency --timeline --linger 5ms --rate ${load.recordsPerSecond} --duration ${seconds}s`);
-  await write(1); // creates the topic
+  const run = (scenario: string) => kload(tools, bootstrapOf([pair[0]]), `${scenario} ${topic}`);
+  return {
+    steadily: (seconds: number) =>
+      run(`latency --timeline --linger 5ms --rate ${load.recordsPerSecond} --duration ${seconds}s`),
+    inBulk: (bytes: number) =>
+      run(`produce --size ${BULK_RECORD_BYTES} --records ${bytes / BULK_RECORD_BYTES} --linger 100ms`),
+  };
+}
+
+async function measure(
+  producer: ReturnType<typeof producerFor>,
+  [survivor, victim]: Pair,
+  load: Load,
+  signal: Deno.Signal,
+) {
+  await producer.steadily(1);
   if (load.gigabytes > 0) {
-    const records = 2 * load.gigabytes * 1e9 / BULK_RECORD_BYTES;
-    await run(`produce --size ${BULK_RECORD_BYTES} --records ${records} --linger 100ms`);
-    if (column === KAAS) await output("sh", ["-c", evictScript(victim.dataFolder)]);
+    await producer.inBulk(2 * load.gigabytes * 1e9);
+    await output("sh", ["-c", evictScript(victim.dataFolder)]);
   }
   const leaders = [...(await leadersOf(survivor, "t")).values()];
   assert.equal(leaders.filter((nodeId) => nodeId === victim.nodeId).length, load.partitions);
 
-  const writing = write(load.warmUpSeconds + CALM_SECONDS + SECONDS_AFTER);
-  await pause(1000 * load.warmUpSeconds);
+  const writing = producer.steadily(load.leadSeconds + CALM_SECONDS + SECONDS_AFTER);
+  await pause(1000 * load.leadSeconds);
   const calmMs = Date.now();
   const idlePercent = await idlePercentFor(CALM_SECONDS);
   const faultMs = Date.now();

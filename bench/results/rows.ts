@@ -2,10 +2,13 @@
 
 import { type Brokers, type ClusterMember, withBrokers } from "../support/brokers.ts";
 import { output, type Tools } from "../support/tools.ts";
+import type { WarmUp } from "../support/warm_up.ts";
 import { DEFAULTS, type Figure, FSYNC, KAAS, type Section } from "./figures.ts";
 
 /** With `isSmall`, a section only shows that it runs. */
 export type Measure = (bench: { tools: Tools; brokers: Brokers; isSmall: boolean }) => Promise<Section>;
+
+type Row = Pick<Figure, "name" | "unit" | "partitions">;
 
 /** Collects figures, and prints each as it arrives. Figures of the same name stay together. */
 export class Rows {
@@ -15,11 +18,20 @@ export class Rows {
     return [...Map.groupBy(this.#figures, ({ name }) => name).values()].flat();
   }
 
-  add(column: string, row: Omit<Figure, "rounds">, value: number): void {
+  add(column: string, row: Row, value: number): void {
+    (this.#figureOf(row).rounds[column] ??= []).push(Number(value.toPrecision(5)));
+    console.error(`${column}: ${row.name}: ${value} ${row.unit}`);
+  }
+
+  addWarmUp(column: string, row: Row, warmUp: WarmUp): void {
+    const warmUps = this.#figureOf(row).warmUps ??= {};
+    (warmUps[column] ??= []).push(warmUp);
+  }
+
+  #figureOf(row: Row): Figure {
     let figure = this.#figures.find(({ name, partitions }) => name === row.name && partitions === row.partitions);
     if (figure === undefined) this.#figures.push(figure = { ...row, rounds: {} });
-    (figure.rounds[column] ??= []).push(Number(value.toPrecision(5)));
-    console.error(`${column}: ${row.name}: ${value} ${row.unit}`);
+    return figure;
   }
 }
 
@@ -28,8 +40,10 @@ export function inThreeRounds(measure: Measure): Measure {
   return async ({ tools, isSmall }) => {
     const once = () => withBrokers(tools, (brokers) => measure({ tools, brokers, isSmall }));
     const [first, ...others] = await Array.fromAsync({ length: isSmall ? 1 : 3 }, once);
-    for (const [at, { rounds }] of first.figures.entries()) {
-      for (const column in rounds) rounds[column].push(...others.flatMap(({ figures }) => figures[at].rounds[column]));
+    for (const [at, { rounds, warmUps = {} }] of first.figures.entries()) {
+      const later = others.map(({ figures }) => figures[at]);
+      for (const column in rounds) rounds[column].push(...later.flatMap((figure) => figure.rounds[column]));
+      for (const column in warmUps) warmUps[column].push(...later.flatMap((figure) => figure.warmUps![column]));
     }
     return first;
   };

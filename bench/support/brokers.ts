@@ -38,6 +38,9 @@ export const REPLICATED = [
   "transaction.state.log.replication.factor=3",
 ];
 
+/** With these settings, kaas acknowledges from the page cache, as Kafka does by default. */
+export const UNSYNCED = ["unsynced.acks.enable=true", "log.flush.interval.messages=1000000000"];
+
 const ANSWER_WITHIN_MS = 60_000;
 const STOP_WITHIN_MS = 20_000;
 
@@ -126,7 +129,7 @@ export class Brokers {
     count: number,
     mode: KafkaMode,
     settings: readonly string[] = [],
-    { controllers = count, environment = [] as string[] } = {},
+    { controllers = count } = {},
   ) {
     const ports = Array.from({ length: count }, freePort);
     const voters = ports.slice(0, controllers).map((port, at) => `${at + 1}@127.0.0.1:${port + 10_000}`).join();
@@ -135,8 +138,7 @@ export class Brokers {
       const folder = this.folder(`${name}-${at + 1}`);
       const own = [`node.id=${nodeId}`, `controller.quorum.voters=${voters}`, ...settings];
       if (at >= controllers) own.push("process.roles=broker", `listeners=PLAINTEXT://127.0.0.1:${port}`);
-      const command = [...environment, this.tools.kafka, "start", String(port), folder, mode, ...own];
-      const start = async () => Number(await output("env", command));
+      const start = async () => Number(await output(this.tools.kafka, ["start", String(port), folder, mode, ...own]));
       let pid = await start();
       this.#stops.push(() => endProcess(pid));
       return {

@@ -8,8 +8,6 @@ const toolsFolder = fileURLToPath(new URL("../tools/", import.meta.url));
 
 /** Commands and paths, all absolute. */
 export interface Tools {
-  /** Runs scenarios against several brokers in turn. */
-  readonly compare: string;
   /** Starts and stops Apache Kafka. */
   readonly kafka: string;
   /** The built load generator. */
@@ -18,12 +16,12 @@ export interface Tools {
 
 /** Builds the load generator. Exits if a program that the tools need is missing. */
 export async function findTools(): Promise<Tools> {
-  requireTools("bench", ["go", "python3", ...KAFKA_TOOLS]);
+  requireTools("bench", ["go", ...KAFKA_TOOLS]);
   const cache = Deno.env.get("XDG_CACHE_HOME") || `${Deno.env.get("HOME")}/.cache`;
   await Deno.mkdir(`${cache}/kaas-bench`, { recursive: true });
   const kload = `${cache}/kaas-bench/kload`;
   await output("go", ["build", "-buildvcs=false", "-o", kload, "."], { cwd: `${toolsFolder}kload` });
-  return { compare: `${toolsFolder}compare`, kafka: kafkaLauncher, kload };
+  return { kafka: kafkaLauncher, kload };
 }
 
 /** What a command writes to stdout; its stderr is passed on. @throws where it fails, unless `mayFail` */
@@ -50,8 +48,8 @@ export function median(values: readonly number[]): number {
   return sorted.length % 2 === 1 ? sorted[middle] : (sorted[middle - 1] + sorted[middle]) / 2;
 }
 
-/** CPU time of a process so far, all its threads. */
-export function cpuSeconds(pid: number): number {
+/** CPU time so far of a process with all its threads, or of the thread `PID/task/TID`. */
+export function cpuSeconds(pid: number | string): number {
   const fields = Deno.readTextFileSync(`/proc/${pid}/stat`).split(") ")[1].split(" ");
   return (Number(fields[11]) + Number(fields[12])) / 100;
 }
@@ -77,10 +75,14 @@ export async function touchMemory(folder: string, wantedBytes = TOUCHED_BYTES): 
   await Deno.remove(path);
 }
 
-/** Runs a scenario of the load generator, and returns its JSON line. @throws if a client saw an error */
-export async function kload(tools: Tools, brokers: string, scenario: string, timeoutSeconds = 170) {
-  const args = [...scenario.split(" "), "--brokers", brokers, "--timeout", `${timeoutSeconds}s`, "--keep"];
-  const line = await output(tools.kload, args, { mayFail: true });
+/** Runs a scenario of the load generator that keeps its topics. See {@link runKload}. */
+export function kload(tools: Tools, brokers: string, scenario: string, timeoutSeconds = 170) {
+  return runKload(tools, `${scenario} --brokers ${brokers} --timeout ${timeoutSeconds}s --keep`);
+}
+
+/** Runs the load generator, and returns its JSON line. @throws if a client saw an error */
+export async function runKload(tools: Tools, args: string) {
+  const line = await output(tools.kload, args.split(" "), { mayFail: true });
   const result = JSON.parse(line);
   if (!result.ok) throw new Error(`kload failed: ${line}`);
   return result;
