@@ -16,6 +16,8 @@ import { LANES } from "./commit_table.ts";
 const MIN_INTERVAL_MS = 2;
 /** The most time that long intervals can save for expedited commits. Bounds a burst to two extra commits. */
 const MAX_SAVED_MS = 2 * MIN_INTERVAL_MS;
+/** Waits are rounded to whole milliseconds, so a commit may begin this early. The next interval makes up for that. */
+const ROUNDING_MS = 0.5;
 /** The volume's round trip is the fastest of this many recent syncs. The rest may have met a busy disk or thread. */
 const SAMPLES = 16;
 
@@ -65,7 +67,8 @@ export class CommitPipeline {
   whenReady(): Promise<void> | null {
     if (this.#inFlight === 0) return null;
     const evenMs = Math.max(this.#roundTripMs / LANES, MIN_INTERVAL_MS);
-    const intervalMs = this.#isExpedited ? MIN_INTERVAL_MS - this.#savedMs : evenMs;
+    const shortestMs = MIN_INTERVAL_MS - this.#savedMs;
+    const intervalMs = this.#isExpedited ? shortestMs : Math.max(shortestMs, evenMs);
     const waitMs = Math.round(this.#lastBeganMs + intervalMs - this.clock.monotonicMs());
     const hasLane = this.#inFlight < LANES;
     if (hasLane && waitMs <= 0) return null;
@@ -87,7 +90,7 @@ export class CommitPipeline {
     const earlier = this.#inFlight++ > 0 ? this.#last : true;
     const beganMs = this.clock.monotonicMs();
     const savedMs = this.#savedMs + (beganMs - this.#lastBeganMs) - MIN_INTERVAL_MS;
-    this.#savedMs = Math.min(Math.max(savedMs, 0), MAX_SAVED_MS);
+    this.#savedMs = Math.min(Math.max(savedMs, -ROUNDING_MS), MAX_SAVED_MS);
     this.#lastBeganMs = beganMs;
     this.#isExpedited = false;
     this.#last = writing.then(async (isWritten) => {

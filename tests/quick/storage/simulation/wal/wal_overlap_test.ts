@@ -80,20 +80,23 @@ for (const syncMs of [3, SYNC_MS]) {
       await leader.write();
       leader.disk.before = (call) => call.startsWith("sync") && sleep(world.clock, syncMs);
       const writes = [];
-      const commitsByMs = [leader.counters.commits];
-      for (let ms = 0; ms < 100; ms++) {
+      // Finer than a timer, since requests can arrive at any time.
+      const stepMs = 0.375;
+      const commitsByStep = [leader.counters.commits];
+      for (let ms = 0; ms < 100; ms += stepMs) {
         for (let count = world.random.between(0, 3); count > 0; count--) {
           leader.expedites = world.random.chance(0.7);
           writes.push(leader.write([world.random.between(0, 1)]));
           await world.disk.settle();
         }
-        await world.pass(1, 1);
-        commitsByMs.push(leader.counters.commits);
+        await world.pass(stepMs, stepMs);
+        commitsByStep.push(leader.counters.commits);
       }
-      for (let from = 0; from < commitsByMs.length; from++) {
-        for (let to = from + 1; to < commitsByMs.length; to++) {
-          const bound = Math.min((to - from) / 2 + 3, LANES * ((to - from) / syncMs + 1));
-          assert.ok(commitsByMs[to] - commitsByMs[from] <= bound, `too many commits from ${from} to ${to} ms`);
+      for (let from = 0; from < commitsByStep.length; from++) {
+        for (let to = from + 1; to < commitsByStep.length; to++) {
+          const ms = (to - from + 1) * stepMs;
+          const bound = Math.min(ms / 2 + 3, LANES * (ms / syncMs + 1));
+          assert.ok(commitsByStep[to] - commitsByStep[from] <= bound, `too many commits in steps ${from} to ${to}`);
         }
       }
       await Promise.all([...writes, world.pass(3 * syncMs, 1)]);
