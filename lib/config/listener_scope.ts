@@ -54,7 +54,9 @@ export function scopedTreatment(name: string, value: string | null = null): Scop
   if (setting?.effect === "accepted") {
     return { kind: "without effect", reason: setting.doc.replace(/^No effect: |\.$/g, "") };
   }
-  const risk = setting ? `kaas cannot apply ${setting.name} to one listener` : riskOfUnknown(endings);
+  const risk = setting
+    ? `kaas cannot apply ${setting.name} to one listener`
+    : riskOfUnknown([name.slice(PREFIX.length), ...endings]);
   return risk === null || endings.some((one) => changesNothing(one, value))
     ? { kind: "without effect", reason: "unknown setting" }
     : { kind: "refused", reason: risk };

@@ -68,8 +68,11 @@ Deno.test("Both AlterConfigs APIs accept a name with a listener's prefix only if
   const errors = { "served": 42, "without effect": 0, "refused": 40 };
   const named = [
     ...cases.map(([name, kind]) => [PREFIX + name, kind] as const),
+    ["listener.name.max.connections", "refused"] as const,
     // The start refuses these without a prefix too.
-    ...["quota.producer.default", "retention.ms", "ldap.user.search.base"].map((name) => [name, "refused"] as const),
+    ...["quota.producer.default", "retention.ms", "max.message.bytes", "ldap.user.search.base"].map((name) =>
+      [name, "refused"] as const
+    ),
   ];
   for (const api of ["AlterConfigs", "IncrementalAlterConfigs"]) {
     for (const resourceName of ["", String(wire.broker.nodeId)]) {
