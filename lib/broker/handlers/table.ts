@@ -65,7 +65,7 @@ import { findCoordinatorHandler } from "./groups/find_coordinator.ts";
 import { heartbeatHandler } from "./groups/heartbeat.ts";
 import { joinGroupHandler } from "./groups/join_group.ts";
 import { leaveGroupHandler } from "./groups/leave_group.ts";
-import { forwardingLeaves } from "./groups/leaving.ts";
+import { forwardingLeaves, notingMembers } from "./groups/leaving.ts";
 import { listGroupsHandler } from "./groups/list_groups.ts";
 import { offsetCommitHandler } from "./groups/offset_commit.ts";
 import { offsetDeleteHandler } from "./groups/offset_delete.ts";
@@ -136,9 +136,9 @@ export function handlersOf(broker: Broker): GuardedHandler[] {
     verified(broker, guard(offsetFetchHandler(broker), perItem)),
     routing(broker, guard(findCoordinatorHandler(broker), perItem)),
     guard(joinGroupHandler(broker), onGroup("Read")),
-    guard(heartbeatHandler(broker), onGroup("Read")),
+    guard(notingMembers(broker, heartbeatHandler(broker)), onGroup("Read")),
     guard(forwardingLeaves(broker, leaveGroupHandler(broker)), onGroup("Read")),
-    guard(syncGroupHandler(broker), onGroup("Read")),
+    guard(notingMembers(broker, syncGroupHandler(broker)), onGroup("Read")),
     verified(broker, guard(describeGroupsHandler(broker), perItem)),
     verified(broker, guard(listGroupsHandler(broker), perItem)),
     guard(createTopicsHandler(broker), perItem),

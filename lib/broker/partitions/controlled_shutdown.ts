@@ -1,6 +1,6 @@
 /** Moves the partitions and shards of a stopping broker to the others, while it still serves. */
 
-import { type Clock, finishesWithin } from "../../base/clock.ts";
+import { type Clock, finishesWithin, sleep } from "../../base/clock.ts";
 import type { Logger } from "../../base/observability/logger.ts";
 import { LEASE_POLL_MS, type LeaseWatch } from "../../cluster/lease/lease_watch.ts";
 import { brokerName, type BrokerRecord } from "../../cluster/membership/broker_record.ts";
@@ -10,6 +10,10 @@ import { partitionKey } from "../../partition_state.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import type { AssignmentView } from "./assignment_view.ts";
 import type { WalSweeper } from "./wal_sweeper.ts";
+
+/** A little more than the longest default heartbeat interval of a group's members, which is 5 s. */
+const HEARTBEAT_MS = 6000;
+const MEMBERS_POLL_MS = 250;
 
 export interface ControlledShutdownOptions {
   readonly clock: Clock;
@@ -33,6 +37,18 @@ export class ControlledShutdown {
     const draining = alive.filter(({ draining, nodeId }) => draining || drained.has(brokerName(nodeId)));
     const leaving = new Set([membership, ...draining].map((one) => brokerIdOf(one.nodeId)));
     return alive.filter(({ nodeId }) => !leaving.has(brokerIdOf(nodeId))).map(({ holder }) => holder);
+  }
+
+  /**
+   * After a handover, waits until the members of groups have learned their new coordinators from a heartbeat. librdkafka
+   * drops a leave for a coordinator that has gone, and its group would then wait a session timeout.
+   */
+  async awaitMembers(hasMembers: () => boolean): Promise<void> {
+    const { clock } = this.options;
+    const deadline = clock.monotonicMs() + HEARTBEAT_MS;
+    while (hasMembers() && this.successors().length > 0 && clock.monotonicMs() < deadline) {
+      await sleep(clock, MEMBERS_POLL_MS);
+    }
   }
 
   /** Hands everything over to the other brokers, if there are any. Gives up on the drain after `timeoutMs`. */

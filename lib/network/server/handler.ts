@@ -32,6 +32,8 @@ export interface ConnectionState {
   /** What these two stand for. */
   library?: ClientLibrary | null;
   readonly waits: ConnectionWaits;
+  /** Whether the client is a member of a group, and takes this broker for its coordinator. */
+  isGroupMember?: boolean;
   /** Absent if the request did not come through a listener. */
   login?: Login;
   clientPort?: number;

@@ -1,6 +1,7 @@
 /** A member that leaves at its former coordinator, because it has not heard of a move yet. */
 
 import assert from "node:assert/strict";
+import { setTimeout as delay } from "node:timers/promises";
 import { ErrorCode } from "../../../lib/base/errors.ts";
 import { longSessions, TestCluster } from "../../support/brokers/cluster_load.ts";
 import { type Loose, LooseClient } from "../../support/clients/loose_client.ts";
@@ -30,21 +31,47 @@ const groups: Record<string, readonly [join: string, request: object, leave: str
   ],
 };
 
+/** Joins a member to each group, and returns their IDs by group. */
+async function joinAll(client: LooseClient): Promise<Map<string, string>> {
+  const memberIds = new Map<string, string>();
+  for (const [groupId, [api, request]] of Object.entries(groups)) {
+    let reply: Loose;
+    await until(async () => {
+      reply = await client.call(api, { ...request, groupId }, api === "JoinGroup" ? 3 : undefined);
+      return reply.errorCode === ErrorCode.NONE;
+    }, `a member of ${groupId}`);
+    memberIds.set(groupId, reply.memberId);
+    if (api === "JoinGroup") assert.equal((await client.call("SyncGroup", { ...reply, groupId }, 2)).errorCode, 0);
+  }
+  return memberIds;
+}
+
+Deno.test("A stopping broker serves until its groups' members know of the move, and passes their leaves on", async () => {
+  const cluster = await TestCluster.start(1, { settings: longSessions });
+  await using _ = { [Symbol.asyncDispose]: () => cluster.stop() };
+  await cluster.createTopic("t", 1);
+  const [stopping] = cluster.brokers;
+  using former = await LooseClient.connect(stopping.port);
+  const memberIds = await joinAll(former);
+  await cluster.add();
+  const exited = stopping.terminate();
+  await until(() => stopping.logs().includes('"drained"'), "the handover");
+  await delay(1000);
+
+  const leave = { groupId: "consumer", memberId: memberIds.get("consumer"), memberEpoch: -1 };
+  assert.equal((await former.call("ConsumerGroupHeartbeat", leave)).errorCode, ErrorCode.NONE);
+  assert.equal(await exited, 0);
+  using present = await LooseClient.connect(cluster.brokers[1].port);
+  const described = await present.call("ConsumerGroupDescribe", { groupIds: ["consumer"] });
+  assert.deepEqual(described.groups[0].members, []);
+});
+
 Deno.test("A leave reaches a group's new coordinator through the former one, and survives a SIGKILL there", async () => {
   const cluster = await TestCluster.start(1, { settings: longSessions });
   await using _ = { [Symbol.asyncDispose]: () => cluster.stop() };
   await cluster.createTopic("t", 1);
   using former = await LooseClient.connect(cluster.brokers[0].port);
-  const memberIds = new Map<string, string>();
-  for (const [groupId, [api, request]] of Object.entries(groups)) {
-    let reply: Loose;
-    await until(async () => {
-      reply = await former.call(api, { ...request, groupId }, api === "JoinGroup" ? 3 : undefined);
-      return reply.errorCode === ErrorCode.NONE;
-    }, `a member of ${groupId}`);
-    memberIds.set(groupId, reply.memberId);
-    if (api === "JoinGroup") assert.equal((await former.call("SyncGroup", { ...reply, groupId }, 2)).errorCode, 0);
-  }
+  const memberIds = await joinAll(former);
   const { controllerId } = await cluster.metadata();
   await cluster.add();
   await adminText(`drain ${controllerId} --bootstrap ${cluster.brokers[0].bootstrap}`);
