@@ -4,7 +4,7 @@ import { cpus, totalmem } from "node:os";
 import { Argument, Command } from "@commander-js/extra-typings";
 import { version } from "../../lib/base/version.ts";
 import { readSource } from "../../tests/support/source/source_files.ts";
-import type { Results } from "../results/figures.ts";
+import type { Results, Section } from "../results/figures.ts";
 import { keyed, keyedNfs } from "../results/keyed.ts";
 import { busyFailover, fullFailover, smallFailover } from "../results/lost_broker.ts";
 import { large, restart } from "../results/many_partitions.ts";
@@ -39,7 +39,7 @@ const OPTIONAL = ["large"];
 const FIGURES = "bench/results/figures.json";
 
 export const resultsBenchmark = new Command("results")
-  .description("The published figures and charts, in about two hours")
+  .description("The published figures and their chart, in about three hours")
   .addArgument(new Argument("[section...]", `by default all but ${OPTIONAL.join(", ")}`).choices(Object.keys(sections)))
   .option("--small", "only try the sections out, and save nothing", false)
   .option("--render", "write the page from the saved figures, and measure nothing")
@@ -49,7 +49,7 @@ export const resultsBenchmark = new Command("results")
     for (const name of named.length > 0 ? named : Object.keys(sections).filter((name) => !OPTIONAL.includes(name))) {
       const startMs = performance.now();
       const section = await withBrokers(tools, (brokers) => sections[name]({ tools, brokers, isSmall: small }));
-      if (!small) save({ [name]: { ...section, measured: circumstances() } });
+      if (!small) save({ [name]: { ...section, measured: circumstances(section) } });
       for (const figure of section.figures) console.log(labelOf(figure), figure.unit, JSON.stringify(figure.rounds));
       console.log(`${name} took ${Math.round((performance.now() - startMs) / 1000)} s`);
     }
@@ -66,10 +66,13 @@ function save(fresh: Results): void {
   }
 }
 
-function circumstances(): string {
+function circumstances({ figures }: Section): string {
   const kafka = /<kafka.version>(.*?)</.exec(readSource("bench/tools/pom.xml"))![1];
-  return `${new Date().toJSON().slice(0, 10)}; ${cpus().length} cores of ${cpus()[0].model}, ${
-    Math.round(totalmem() / 2 ** 30)
-  } GiB; ` +
-    `kaas ${version} on Deno ${Deno.version.deno}; Apache Kafka ${kafka}`;
+  const hasKafka = Object.keys(figures[0].rounds).some((column) => column.startsWith("Kafka"));
+  return [
+    new Date().toJSON().slice(0, 10),
+    `${cpus().length} cores of ${cpus()[0].model}, ${Math.round(totalmem() / 2 ** 30)} GiB`,
+    `kaas ${version} on Deno ${Deno.version.deno}`,
+    ...hasKafka ? [`Apache Kafka ${kafka}`] : [],
+  ].join("; ");
 }
