@@ -5,6 +5,7 @@ import {
   baseOffset,
   isControl,
   nextOffset,
+  NO_TIMESTAMP,
   recordsCount,
   roundedMaxTimestamp,
   setBaseOffset,
@@ -28,12 +29,13 @@ export interface DamagedSegment {
 
 /** Whether the batch at `start` is of the kind that {@link salvage} puts into a gap. */
 export function isFiller(bytes: Uint8Array, start: number): boolean {
-  return recordsCount(bytes, start) === 0 || (isControl(bytes, start) && roundedMaxTimestamp(bytes, start) === 0);
+  return recordsCount(bytes, start) === 0 || (isControl(bytes, start) && roundedMaxTimestamp(bytes, start) <= 0);
 }
 
 /**
  * Writes the valid batches into the empty `file`, which is then synced and closed. Resolves to its size. A lost abort
- * marker is made again: a consumer would otherwise drop the producer's later transactions too.
+ * marker is made again: a consumer would otherwise drop the producer's later transactions too. That marker has no
+ * timestamp, so retention counts its age from the repair. Up to version 0.6.0, its timestamp was 0.
  * @throws {DiskError}
  */
 export async function salvage(
@@ -52,7 +54,7 @@ export async function salvage(
     for (const { producerId, lastOffset } of aborted.filter(({ lastOffset }) => contains(hole, lastOffset))) {
       const marker = buildEndTransactionMarker(
         { result: "abort", producerId, producerEpoch: 0, coordinatorEpoch: 0 },
-        0,
+        NO_TIMESTAMP,
       );
       setBaseOffset(marker, 0, lastOffset);
       await append(marker);

@@ -29,8 +29,6 @@ export async function settleAwaitedWals(
   const { state, fence, fence: { disk, folder } } = options;
   const stillAwaited: StillAwaited[] = [];
   for (const awaited of state.awaitedWals) {
-    const segment = state.live.find(({ baseOffset }) => baseOffset === awaited.baseOffset);
-    if (segment === undefined) continue;
     const { mended, loss } = await examineAwaited({ ...options, disk, folder }, state, awaited);
     const path = `${folder}/${awaitedWalName(awaited)}`;
     // The command of version 0.6.0 does not record which offsets it has shown.
@@ -41,6 +39,7 @@ export async function settleAwaitedWals(
         const sourceBytes = mended?.sizeBytes ?? await file.size();
         const source = patchedSource(file, mended?.patches ?? [], sourceBytes);
         if (!givesUp) return await copyInto(disk, source, temporary, { end: sourceBytes });
+        const segment = state.live.find(({ baseOffset }) => baseOffset === awaited.baseOffset)!;
         const damaged = { segment: { ...segment, endOffset: segment.endOffset! }, source, sourceBytes, aborted: [] };
         await salvage(damaged, await disk.open(temporary, "create"));
       });

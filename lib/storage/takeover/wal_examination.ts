@@ -102,7 +102,8 @@ export async function examinePending(
 
 /**
  * Checks whether a WAL that an earlier takeover found damaged can now fill the gaps in its segment. Ignores gaps below
- * the log start offset. Finds nothing if the segment is still the last: {@link examinePending} covers that case.
+ * the log start offset. Finds nothing if the segment is not on the volume, or is still the last.
+ * {@link examinePending} covers the last segment.
  * @throws {DiskError}
  */
 export async function examineAwaited(
@@ -110,8 +111,8 @@ export async function examineAwaited(
   state: PartitionState,
   awaited: AwaitedWal,
 ): Promise<AwaitedExamination> {
-  const segment = state.live.find(({ baseOffset }) => baseOffset === awaited.baseOffset)!;
-  if (segment.endOffset === null) return { mended: null, loss: null };
+  const segment = state.live.find(({ baseOffset }) => baseOffset === awaited.baseOffset);
+  if (segment === undefined || segment.endOffset === null) return { mended: null, loss: null };
   const tail = await readTail(examiner, awaited);
   const { mended, gaps } = await examineSealed(examiner, segment, tail);
   return { mended, loss: lossOf(awaited, tail, gaps) };
