@@ -287,3 +287,17 @@ storageTest("A copy of a log lacks its missing segment too, and knows what was a
   assert.deepEqual([copy.lostOffsets, abortedTransactions], [[range(5, 6)], [{ producerId: 7, firstOffset: 0 }]]);
   await copy.relinquish();
 });
+
+storageTest("Retention spares a damaged segment that has lost its youngest records too", async (bench) => {
+  const young = () => batchOf(1, { timestamp: bench.clock.wallMs() });
+  await (await write(await bench.takeOver(1), [batchOf(1), batchOf(1), young()], [young()])).relinquish();
+  const path = bench.path(logFileName(1, 0));
+  damage(path, batchOf(1).length - 1);
+  rmSync(bench.path(`${segmentStem(1, 0)}.timeindex`), { force: true });
+  const log = await bench.takeOver(2, { retentionMs: 1000 }, healing);
+  await heal(log);
+  truncateSync(path, 2 * batchOf(1).length);
+  await log.enforceRetention();
+  assert.deepEqual([log.logStartOffset, log.lostOffsets], [0, [range(0, 1), range(2, 3)]]);
+  await log.relinquish();
+});
