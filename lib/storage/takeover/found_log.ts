@@ -178,12 +178,12 @@ export async function readLog(takeover: Takeover, folder: FoundFolder, awaited: 
 
 /** Returns the damage that earlier leaders have recorded. */
 function recordedDamage(takeover: Takeover, folder: FoundFolder, awaited: readonly StillAwaited[]) {
-  const { checkpoint, snapshot, state } = folder;
+  const { checkpoint, snapshot, state, expected } = folder;
   const damage = new LogDamage(takeover);
   damage.add("lost", [...checkpoint?.lost ?? [], ...snapshot?.lost ?? []]);
   damage.add("given-up", checkpoint?.givenUp ?? []);
   for (const { baseOffset, isGivenUp } of state.awaitedWals) {
-    const { endOffset } = state.live.find((segment) => segment.baseOffset === baseOffset)!;
+    const endOffset = expected.find((segment) => segment.baseOffset === baseOffset)?.endOffset ?? null;
     if (endOffset === null) continue;
     const range = rangeOf({ baseOffset, endOffset });
     // The checkpoint lacks these offsets up to version 0.5.0, or if the takeover that missed them was interrupted.
