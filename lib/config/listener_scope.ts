@@ -12,8 +12,8 @@ import { changesNothing, isProtective } from "./unused_settings.ts";
 const PREFIX = "listener.name.";
 /** No setting has more words. The bound keeps the work small for a client's long name. */
 const MAX_WORDS = 12;
-/** The beginnings of the settings with which Kafka protects or limits one listener. */
-const GUARDS_LISTENER = /^((ssl|sasl|security|principal)\.|max\.connection)/;
+/** The beginnings of the settings with which Kafka protects one listener. */
+const GUARDS_LISTENER = /^(ssl|sasl|security|principal)\./;
 const SPELLING_MATTERS = [...Object.keys(listenerSettings), "max.connections", "max.connection.creation.rate"];
 
 /** A setting that kaas reads for one listener. */

@@ -70,9 +70,9 @@ Deno.test("Both AlterConfigs APIs accept a name with a listener's prefix only if
     ...cases.map(([name, kind]) => [PREFIX + name, kind] as const),
     ["listener.name.max.connections", "refused"] as const,
     // The start refuses these without a prefix too.
-    ...["quota.producer.default", "retention.ms", "max.message.bytes", "ldap.user.search.base"].map((name) =>
-      [name, "refused"] as const
-    ),
+    ...["quota.producer.default", "max.connections.per.ipp", "ldap.user.search.base"]
+      .concat("retention.ms", "max.compaction.lag.ms", "max.message.bytes")
+      .map((name) => [name, "refused"] as const),
   ];
   for (const api of ["AlterConfigs", "IncrementalAlterConfigs"]) {
     for (const resourceName of ["", String(wire.broker.nodeId)]) {
