@@ -1,7 +1,7 @@
 /** Writes the folders of a backup to a volume. Every function is durable when it resolves, and throws `DiskError`. */
 
 import { mapLimited } from "../../base/async/map_limited.ts";
-import { contains, intersection, type OffsetRange } from "../../base/offset_range.ts";
+import { contains, intersection, type OffsetRange, union } from "../../base/offset_range.ts";
 import { segmentFileName, type SegmentName, stemOfFile } from "../../partition_state.ts";
 import {
   type BoundedSegment,
@@ -13,8 +13,8 @@ import {
 import { concatenated, lengthOf, readExtent } from "../../storage/remote/extent.ts";
 import { ignoreLost } from "../../storage/remote/object_store.ts";
 import { isStubName } from "../../storage/remote/stub.ts";
-import { type AbortedTransaction, AbortedTransactions } from "../../storage/segment/aborted_transactions.ts";
-import { salvage } from "../../storage/segment/salvage.ts";
+import { AbortedTransactions } from "../../storage/segment/aborted_transactions.ts";
+import { type DamagedSegment, salvage } from "../../storage/segment/salvage.ts";
 import { writeSynced } from "../../volume/disk/atomic_replace.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
 import { compactJson } from "../../volume/disk/json_file.ts";
@@ -62,6 +62,7 @@ export async function downloadLog(target: Target, log: StoredLog, selection: Log
   const { disk, repository, repository: { mirror }, folder } = target;
   const { holes, startOffset } = selection;
   const salvagedBytes = new Map<string, number>();
+  const gaps: OffsetRange[] = [];
   const logStartOffset = gapInFront(log.image)[0]?.endOffset ?? log.image.logStartOffset;
   const isInHole = ({ baseOffset }: SegmentName) => holes.some((hole) => contains(hole, baseOffset));
   // A segment that was missing on the volume is given up like a damaged segment without an intact batch.
@@ -75,7 +76,8 @@ export async function downloadLog(target: Target, log: StoredLog, selection: Log
     if (intersection(holes, range).length === 0) continue;
     const missing = givenUp.find(({ baseOffset }) => baseOffset === segment.baseOffset);
     const aborted = missing?.aborted ?? await downloadAborted(repository, log, segment);
-    salvagedBytes.set(segment.stem, await downloadRemains(target, log, { segment, aborted }));
+    const onGap = (gap: OffsetRange) => void gaps.push(gap);
+    salvagedBytes.set(segment.stem, await downloadRemains(target, log, { segment, aborted, onGap }));
     if (missing?.aborted.length) {
       const path = `${folder}/${segmentFileName(segment.stem, "txnindex")}`;
       await writeSynced(disk, path, { path, bytes: AbortedTransactions.of(aborted).encode() });
@@ -99,6 +101,8 @@ export async function downloadLog(target: Target, log: StoredLog, selection: Log
     ...log.image,
     logStartOffset,
     missing: log.image.missing?.filter((one) => !givenUp.includes(one)),
+    // A leader that rebuilds a transaction index must know that these offsets may have had markers.
+    ...gaps.length > 0 && { givenUp: union([...log.image.givenUp ?? [], ...gaps]) },
     segments: segments.map((one) =>
       salvagedBytes.has(one.stem) ? { ...one, bytes: salvagedBytes.get(one.stem)!, isDamaged: false } : one
     ),
@@ -121,7 +125,7 @@ async function downloadAborted(repository: Repository, { files }: StoredLog, { s
 async function downloadRemains(
   { disk, repository, folder }: Target,
   { files }: StoredLog,
-  { segment, aborted }: { readonly segment: BoundedSegment; readonly aborted: readonly AbortedTransaction[] },
+  { segment, aborted, onGap }: Pick<DamagedSegment, "aborted" | "onGap"> & { readonly segment: BoundedSegment },
 ) {
   const stubNode = files.get(segmentFileName(segment.stem, "remote"));
   const extents = (stubNode && await repository.stub(stubNode).catch(ignoreLost))?.extents ?? [];
@@ -130,5 +134,5 @@ async function downloadRemains(
     async (extent) => await readExtent(repository.store, extent).catch(ignoreLost) ?? new Uint8Array(extent.length),
   );
   const file = await disk.open(`${folder}/${segmentFileName(segment.stem, "log")}`, "create");
-  return await salvage({ segment, source, sourceBytes: lengthOf(extents), aborted }, file);
+  return await salvage({ segment, source, sourceBytes: lengthOf(extents), aborted, onGap }, file);
 }

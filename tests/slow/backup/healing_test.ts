@@ -19,6 +19,7 @@ import {
 } from "../../support/backup/support.ts";
 import { steadyClock } from "../../support/brokers/steady_clock.ts";
 import { batchOf, fetchedValues, WireBroker } from "../../support/brokers/wire_broker.ts";
+import { succeeds, transactionalAt } from "../../support/clients/wire_transactions.ts";
 import { admin, tryAdmin } from "../../support/processes/admin.ts";
 import { removeWhileInUse, until } from "../../support/processes/broker_process.ts";
 import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
@@ -161,6 +162,30 @@ backupTest(
     await admin("backup run --accept-data-loss", wire);
     assert.deepEqual(await valuesOf(wire, "t"), [..."abce"]);
     await admin("backup verify", wire);
+  },
+);
+
+backupTest(
+  "restore --accept-data-loss does not decide a transaction whose marker it gives up",
+  {},
+  async ({ wire, store, restored }) => {
+    await wire.createTopic("t", small);
+    const producer = await transactionalAt(wire, "p");
+    await succeeds(() => producer.produce("t", 0, ["a".repeat(300)]));
+    await succeeds(() => producer.end(false));
+    await until(() => segmentsOf(wire).length === 2, "the marker");
+    await write(wire, "t", "bcde", VALUE_BYTES);
+    await whileStopped(wire, () => {
+      const withMarker = segmentsOf(wire)[1];
+      damage(withMarker, 70);
+      Deno.removeSync(withMarker.replace(/log$/, "txnindex"));
+    });
+    await incompleteBackup(wire);
+    const copy = await restored({}, `${store.url} --accept-data-loss`);
+    await copy.opened("t");
+    const errorOfCommitted = async () => (await copy.fetch("t", 0, { isolationLevel: 1 })).errorCode;
+    await until(async () => await errorOfCommitted() !== ErrorCode.KAFKA_STORAGE_ERROR, "the examination");
+    assert.equal(await errorOfCommitted(), ErrorCode.CORRUPT_MESSAGE);
   },
 );
 
