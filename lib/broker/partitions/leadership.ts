@@ -172,10 +172,12 @@ export class Leadership implements TopicListener, MembershipListener {
     );
     // An assignment with another broker epoch was made for an earlier session.
     if (membership.isValid() && me?.brokerEpoch === membership.brokerEpoch) {
-      this.#follow(known, before);
+      const isFirst = membership.report.assignmentVersion === 0;
+      const gained = this.#follow(known, before);
+      // A partition that appears after the start has records only if its topic is a copy, such as a clone.
+      void this.options.partitions.openDoubtful(gained.filter((one) => isFirst || !one.hasFirstEpoch));
       this.#followShards(assignment.coordinators ?? []);
       if (this.options.assignment.isDrained(membership.nodeId)) this.#releaseUnused(assignment.partitions);
-      const isFirst = membership.report.assignmentVersion === 0;
       const acted = { version: assignment.assignmentVersion, changesSeen };
       membership.report.assigned(acted, (released) => this.#isSettled(released), (choice) => {
         const entry = this.options.assignment.entryOf(choice.topic, choice.partition);
@@ -226,13 +228,17 @@ export class Leadership implements TopicListener, MembershipListener {
     return changed;
   }
 
-  /** @param known the topics that have the same id here and in the assignment */
-  #follow(known: ReadonlySet<string>, before: PartitionIndex): void {
+  /**
+   * Returns the partitions that are new to this broker, except those whose takeover it has queued.
+   * @param known the topics that have the same id here and in the assignment
+   */
+  #follow(known: ReadonlySet<string>, before: PartitionIndex): Partition[] {
     const { membership: { name, report: { released } }, partitions, topics, assignment } = this.options;
     const index = assignment.partitions;
     const changes = this.#followed && index.changesSince(this.#followed);
     this.#followed = null;
     let isComplete = true;
+    const gained: Partition[] = [];
     const vacancies = new Map(assignment.latest?.vacancies?.flatMap((one) => one.ended.map((key) => [key, one])));
     const releasedEpochs = new PartitionMap(
       released.filter((one) => !isOfOtherTopic(one, assignment.topicOf(one.topic))),
@@ -245,7 +251,8 @@ export class Leadership implements TopicListener, MembershipListener {
         isComplete = false;
         continue;
       }
-      if (this.#led.get(topic, partition)?.epoch !== epoch) {
+      const ledEpoch = this.#led.get(topic, partition)?.epoch;
+      if (ledEpoch !== epoch) {
         this.#led.set(entry);
         const { topicId } = topics.get(topic)!;
         const folder = this.options.folderOf(topic, partition);
@@ -255,6 +262,7 @@ export class Leadership implements TopicListener, MembershipListener {
         // A failed topic deletion makes this broker lead the same epoch again. A released epoch must stay closed.
         if (releasedEpochs.get(topic, partition)?.epoch === epoch) void led.abandon();
         else if (arrival !== undefined || (former && former.broker !== name)) void this.#takeOverSoon(led);
+        else if (ledEpoch === undefined) gained.push(led);
       }
       if (moveTo !== undefined) this.#handOver(entry);
     }
@@ -265,6 +273,7 @@ export class Leadership implements TopicListener, MembershipListener {
       void partitions.drop(topic, partition);
     }
     if (isComplete) this.#followed = index;
+    return gained;
   }
 
   /** Releases all unopened partitions of a draining broker at once, since they need no closing. */

@@ -211,6 +211,11 @@ export class Partition implements ReadablePartition, AssignedPartition {
     return this.#state.name;
   }
 
+  /** Whether the leader epoch is that of a partition which was created empty, and has had no other leader. */
+  get hasFirstEpoch(): boolean {
+    return this.leaderEpoch === this.options.firstLeaderEpoch;
+  }
+
   /** The state as metrics, health checks and commands show it. */
   get status(): PartitionStatus {
     const { failure } = this;
@@ -309,10 +314,10 @@ export class Partition implements ReadablePartition, AssignedPartition {
   /** Returns how long a request may wait for the takeover; 0 if none is running. */
   #openTimeoutMs(): number {
     if (this.#state.name !== "opening") return 0;
-    const { clock, openings, firstLeaderEpoch } = this.options;
+    const { clock, openings } = this.options;
     const nowMs = clock.monotonicMs();
     const timeoutMs = nowMs - this.#state.beganMs < AWAITED_OPEN_MS ? OPEN_TIMEOUT_MS : 0;
-    if (this.leaderEpoch !== firstLeaderEpoch) return timeoutMs;
+    if (!this.hasFirstEpoch) return timeoutMs;
     const [oldestMs] = openings.values();
     return Math.max(timeoutMs, oldestMs + FIRST_OPEN_TIMEOUT_MS - nowMs);
   }

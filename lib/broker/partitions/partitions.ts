@@ -1,6 +1,10 @@
 /** The partitions that this broker leads. Each is opened on first use, or just before; see `Partitions.#openAhead`. */
 import { mapLimited } from "../../base/async/map_limited.ts";
-import { DiskError } from "../../volume/disk/disk.ts";
+import { neededWals } from "../../partition_state.ts";
+import { listedPartitionFolder } from "../../storage/takeover/partition_folder.ts";
+import { DiskError, ignoreDiskError } from "../../volume/disk/disk.ts";
+import { Fence, LEADER_ROLE } from "../../volume/fence.ts";
+import { mayLackRecords } from "./lost_records.ts";
 import { type AssignedPartition, Partition, type PartitionsOptions, type SharedOptions } from "./partition.ts";
 import { TakeoverQueue } from "./takeover_queue.ts";
 
@@ -8,6 +12,7 @@ import { TakeoverQueue } from "./takeover_queue.ts";
 const BURST_OPENS = 8;
 const BURST_GAP_MS = 1000;
 const RELINQUISHED_AT_ONCE = 64;
+const DOUBTFUL_AT_ONCE = 4;
 
 /** All partitions that this broker leads, by topic and index. */
 export class Partitions {
@@ -71,6 +76,23 @@ export class Partitions {
     partitions.set(index, partition);
     if (this.#damaged.delete(`${topic}/${index}`)) void this.takeovers.openWhenRoom(partition);
     return partition;
+  }
+
+  /**
+   * Opens those of these partitions that a crash has left or that may lack records. The health then shows a loss before
+   * a client meets it, and the scans of several crashes do not add up.
+   */
+  async openDoubtful(partitions: readonly Partition[]): Promise<void> {
+    const { disk } = this.options;
+    const openIfDoubtful = async (partition: Partition) => {
+      if (partition.state !== "unopened") return;
+      const folder = await partition.located();
+      const entries = await disk.list(folder);
+      const listed = listedPartitionFolder(entries);
+      const hasCrashed = neededWals(listed.state).length > 0 || Fence.ownerEpoch(entries, LEADER_ROLE) !== null;
+      if (hasCrashed || await mayLackRecords(disk, folder, listed)) await partition.opened();
+    };
+    await mapLimited(partitions, DOUBTFUL_AT_ONCE, (one) => openIfDoubtful(one).catch(ignoreDiskError));
   }
 
   /**

@@ -3,26 +3,19 @@
  * the lowest live node those of the nodes that are down. While nothing is left, the volume is not asked.
  */
 
-import { mapLimited } from "../../base/async/map_limited.ts";
 import { KeyedMutex } from "../../base/async/mutex.ts";
 import { onTicks, type Timer } from "../../base/clock.ts";
 import { errorText } from "../../base/observability/logger.ts";
 import type { LeaseWatch } from "../../cluster/lease/lease_watch.ts";
 import type { BrokerRecord } from "../../cluster/membership/broker_record.ts";
 import type { Membership } from "../../cluster/membership/membership.ts";
-import { neededWals } from "../../partition_state.ts";
-import { listedPartitionFolder } from "../../storage/takeover/partition_folder.ts";
 import { allFilesOf, readWalFolder, walFolderOf } from "../../storage/wal/wal_files.ts";
 import { type EntriesNeeded, WalFolder } from "../../storage/wal/wal_folder.ts";
-import { ignoreDiskError } from "../../volume/disk/disk.ts";
-import { Fence, FencedError, LEADER_ROLE } from "../../volume/fence.ts";
-import { mayLackRecords } from "./lost_records.ts";
-import type { Partition } from "./partition.ts";
+import { FencedError } from "../../volume/fence.ts";
 import { walNeeds, type WalNeedsOptions } from "./wal_needs.ts";
 import type { WriteAheadLogs } from "./write_ahead_logs.ts";
 
 const SWEEP_INTERVAL_MS = 10_000;
-const OPENED_AT_ONCE = 4;
 /** A stopping broker replays the entries of deleted topics for this long. Thousands would outlast its shutdown. */
 const LAST_REPLAYS_MS = 10_000;
 
@@ -57,23 +50,6 @@ export class WalSweeper {
         return this.#sweep(dataFolder, due);
       });
     });
-  }
-
-  /**
-   * Opens the partitions that a crash has left or that may lack records, for a broker that has just started. The health
-   * then shows a loss before a client meets it, and the scans of several crashes do not add up.
-   */
-  async openDoubtful(): Promise<void> {
-    const { disk, partitions } = this.options;
-    const openIfDoubtful = async (partition: Partition) => {
-      if (partition.state !== "unopened" || this.#timers.length === 0) return;
-      const folder = await partition.located();
-      const entries = await disk.list(folder);
-      const listed = listedPartitionFolder(entries);
-      const hasCrashed = neededWals(listed.state).length > 0 || Fence.ownerEpoch(entries, LEADER_ROLE) !== null;
-      if (hasCrashed || await mayLackRecords(disk, folder, listed)) await partition.opened();
-    };
-    await mapLimited([...partitions.all()], OPENED_AT_ONCE, (one) => openIfDoubtful(one).catch(ignoreDiskError));
   }
 
   /** Sweeps once more, while partitions can still be opened. */

@@ -147,7 +147,6 @@ clusterTest(
       );
     }
     for (const topic of ["t", "copy"]) {
-      await onWire(broker, (wire) => wire.opened(topic));
       await untilReported(broker, new RegExp(`${topic}/0 lacks offsets 0 to 1`));
     }
     await broker.terminate();

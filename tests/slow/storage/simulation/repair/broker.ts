@@ -115,7 +115,7 @@ export class RepairBroker {
     node.storage.membership.report.release = () => Promise.resolve(void node.storage.lead("t", 0, nextEpoch()));
     onTicks(clock, TICK_MS, () => broker.#healer.run());
     broker.#sweeper.start();
-    if (arrival === undefined) await broker.#sweeper.openDoubtful();
+    if (arrival === undefined) await node.storage.partitions.openDoubtful([broker.partition]);
     else await node.storage.lead("t", 0, epoch, { arrival }).opened();
     return broker;
   }
