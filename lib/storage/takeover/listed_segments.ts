@@ -39,7 +39,7 @@ export async function listedSegments(
   const isListReliable = !folder.names.has(CLEANER_CHECKPOINT_NAME) || hasCompleteLists(manifest);
   const listed = isListReliable ? listedSizes(checkpoint, manifest) : new Map<string, number>();
   const missingNames = missingSegments(folder, listed, manifest?.logStartOffset ?? checkpoint?.logStartOffset ?? 0);
-  const expected = await expectedSegments(source, folder, missingNames);
+  const expected = await expectedSegments(source, folder, missingNames, unlistedSegments(folder, listed, checkpoint));
   return { listed, expected, isListOutdated: !isListReliable || missingNames.length > 0 };
 }
 
@@ -85,23 +85,40 @@ export function missingSegments(
   });
 }
 
-/** Returns the live segments, with the missing ones unless compaction has merged those. @throws {DiskError} */
+/** Returns the names of a compacted log's .log files that lie between listed ones. Somebody has put those back. */
+function unlistedSegments(
+  { state, names }: PartitionFolder,
+  listed: SegmentSizes,
+  checkpoint: RecoveryCheckpoint | null,
+): string[] {
+  if (!names.has(CLEANER_CHECKPOINT_NAME) || listed.size === 0 || checkpoint?.sealedSizes === undefined) return [];
+  const sealed = state.live.filter(({ baseOffset, isRemote }) => baseOffset < checkpoint.segmentBase && !isRemote);
+  return sealed.map(logNameOf).filter((name) => !listed.has(name));
+}
+
+/**
+ * Returns the live segments, with the missing ones. Leaves out a missing or unlisted segment if compaction has merged
+ * it into the segment before: its old file would hide the rest of the merged one. @throws {DiskError}
+ */
 async function expectedSegments(
   fence: SegmentSource,
   { state, names }: PartitionFolder,
   missingNames: readonly string[],
+  unlistedNames: readonly string[],
 ): Promise<readonly SegmentState[]> {
-  if (missingNames.length === 0) return state.live;
-  const missing = new Set(missingNames);
-  const classify = () => partitionStateOf([...names, ...missing].map((name) => ({ name, size: 0 }))).live;
+  const doubtful = new Set([...missingNames, ...unlistedNames]);
+  if (doubtful.size === 0) return state.live;
+  const kept = names.union(doubtful);
+  const classify = () => partitionStateOf(Array.from(kept, (name) => ({ name, size: 0 }))).live;
   const live = classify();
   for (const [at, segment] of names.has(CLEANER_CHECKPOINT_NAME) ? live.entries() : []) {
-    if (!names.has(logNameOf(segment)) || segment.endOffset! - segment.baseOffset >= SKIPPED_OFFSETS) continue;
+    const isPresent = names.has(logNameOf(segment)) && kept.has(logNameOf(segment));
+    if (!isPresent || segment.endOffset! - segment.baseOffset >= SKIPPED_OFFSETS) continue;
     let end = at + 1;
-    while (end < live.length && missing.has(logNameOf(live[end]))) end++;
+    while (end < live.length && doubtful.has(logNameOf(live[end]))) end++;
     const following = live.slice(at + 1, end);
     const mergedOffset = following.length > 0 ? await lastMergedOffset(fence, segment, following) : -1;
-    for (const one of following) if (one.baseOffset <= mergedOffset) missing.delete(logNameOf(one));
+    for (const one of following) if (one.baseOffset <= mergedOffset) kept.delete(logNameOf(one));
   }
   return classify();
 }

@@ -4,11 +4,12 @@
  */
 
 import assert from "node:assert/strict";
-import { appendFileSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
+import { appendFileSync, existsSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
 import type { OffsetRange } from "../../../../lib/base/offset_range.ts";
 import { unreadableFiles } from "../../../../lib/broker/partitions/lost_records.ts";
 import { logFileName, segmentStem } from "../../../../lib/partition_state.ts";
+import { nextOffset } from "../../../../lib/protocol/records/batch.ts";
 import { inlineCleaner } from "../../../../lib/storage/compaction/cleaning_task.ts";
 import { linkingFrom, writeLog } from "../../../../lib/storage/image/log_image.ts";
 import type { PartitionLog } from "../../../../lib/storage/partition_log.ts";
@@ -299,5 +300,37 @@ storageTest("Retention spares a damaged segment that has lost its youngest recor
   truncateSync(path, 2 * batchOf(1).length);
   await log.enforceRetention();
   assert.deepEqual([log.logStartOffset, log.lostOffsets], [0, [range(0, 1), range(2, 3)]]);
+  await log.relinquish();
+});
+
+storageTest("A file that is put back after compaction has merged its segment hides nothing", async (bench) => {
+  const config = { compacts: true, minCleanableDirtyRatio: 0 };
+  const first = await write(await bench.takeOver(1, config), [keyed("a")], [keyed("b")], [keyed("c")], []);
+  const path = bench.path(logFileName(1, 1));
+  const bytes = readFileSync(path);
+  await compact(first);
+  await first.relinquish();
+  assert.ok(!existsSync(path));
+  writeFileSync(path, bytes);
+  const log = await bench.takeOver(2, config, healing);
+  assert.deepEqual([await offsetsOf(log), log.lostOffsets], [[0, 1, 2], []]);
+  await log.relinquish();
+  assert.deepEqual(readFileSync(`${path}.cut-2`), bytes);
+});
+
+storageTest("A read_committed consumer passes compacted offsets up to an undecided transaction", async (bench) => {
+  const config = { compacts: true, minCleanableDirtyRatio: 0 };
+  const producer = { producerId: 7, producerEpoch: 0, isTransactional: true };
+  const aborted = [0, 1].map((baseSequence) => batchOf(0, { ...producer, baseSequence, records: [{ key: "t" }] }));
+  const segments = [[keyed("a"), ...aborted, keyed("b")], [endMarker(7, "abort")], [keyed("c")], []];
+  await (await write(await bench.takeOver(1, config), ...segments)).relinquish();
+  const compacted = await bench.takeOver(2, { ...config, segmentBytes: 1 });
+  await compact(compacted);
+  await compacted.relinquish();
+  for (const name of bench.names()) if (name.startsWith(segmentStem(1, 4))) remove(bench, name);
+  const log = await bench.takeOver(3, config, healing);
+  await heal(log);
+  const { bytes } = await read(log, { offset: 1, limit: "lastStableOffset" });
+  assert.deepEqual([bytes.length > 0 && nextOffset(bytes), await errorAt(log, 2)], [2, ErrorCode.CORRUPT_MESSAGE]);
   await log.relinquish();
 });

@@ -42,7 +42,7 @@ export class PartitionFiles {
   readonly #scanned = new WeakMap<FileNode, { readonly changes: number; readonly ids: readonly number[] }>();
 
   /** @param disk returns the disk since the last power failure */
-  constructor(private readonly disk: () => SimulatedDisk) {}
+  constructor(private readonly disk: () => SimulatedDisk, private readonly wallMs: () => number) {}
 
   get #folder(): FolderNode {
     return this.disk().volume.find(FOLDER) as FolderNode;
@@ -101,7 +101,7 @@ export class PartitionFiles {
 
   /** Renames a new file into place. */
   put(name: string, bytes: Uint8Array, folder = this.#folder): void {
-    const file = new FileNode();
+    const file = Object.assign(new FileNode(), { modifiedMs: this.wallMs() });
     this.overwrite(file, bytes);
     this.disk().volume.link({ folder, name }, file);
     this.disk().volume.settle(folder);

@@ -36,7 +36,7 @@ const IDLE_TURNS = 300;
 export class World {
   readonly clock = new SimulatedClock();
   readonly model = new Model();
-  readonly files = new PartitionFiles(() => this.disk);
+  readonly files = new PartitionFiles(() => this.disk, () => this.clock.wallMs());
   /** The steps and the broker's log, for a failing seed to print. */
   readonly trace: string[] = [];
   disk: SimulatedDisk;
