@@ -296,7 +296,9 @@ function segmentOf(
     extent,
     (path) => new SegmentFile(files, resources.handles, path, mode),
   );
-  const isCompacted = name.baseOffset < (cleaner?.cleanedUpTo ?? 0) || listed.get(logName) === MERGED_BYTES;
+  // Compaction may have passed any sealed segment, because `cleanedUpTo` goes back when records return.
+  const compactedEnd = cleaner === null ? 0 : Math.max(cleaner.cleanedUpTo, checkpoint?.segmentBase ?? 0);
+  const isCompacted = name.baseOffset < compactedEnd || listed.get(logName) === MERGED_BYTES;
   const [oldestListed = logName] = listed.keys();
   // Compaction has merged a segment that is not listed, so any file of that name is from before that pass.
   const unlistedBytes = isCompacted && checkpoint?.sealedSizes !== undefined && logName > oldestListed
