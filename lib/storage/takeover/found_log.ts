@@ -30,7 +30,7 @@ import { type DamageOptions, LogDamage } from "../segment/log_damage.ts";
 import { isBadSector } from "../segment/record_check.ts";
 import { Segment } from "../segment/segment.ts";
 import { SegmentFile } from "../segment/segment_file.ts";
-import { type CleanerCheckpoint, readCleanerCheckpoint } from "../side_files/cleaner_checkpoint.ts";
+import { type CleanerCheckpoint, readCleanerCheckpoint, rewrittenUpTo } from "../side_files/cleaner_checkpoint.ts";
 import { type Manifest, readManifest } from "../side_files/manifest.ts";
 import { type ProducerSnapshot, readSnapshot } from "../side_files/producer_snapshot.ts";
 import { readCheckpoint, type RecoveryCheckpoint, type SegmentSizes } from "../side_files/recovery_checkpoint.ts";
@@ -296,9 +296,7 @@ function segmentOf(
     extent,
     (path) => new SegmentFile(files, resources.handles, path, mode),
   );
-  // Compaction may have passed any sealed segment, because `cleanedUpTo` goes back when records return.
-  const compactedEnd = cleaner === null ? 0 : Math.max(cleaner.cleanedUpTo, checkpoint?.segmentBase ?? 0);
-  const isCompacted = name.baseOffset < compactedEnd || listed.get(logName) === MERGED_BYTES;
+  const isCompacted = name.baseOffset < rewrittenUpTo(cleaner) || listed.get(logName) === MERGED_BYTES;
   const [oldestListed = logName] = listed.keys();
   // Compaction has merged a segment that is not listed, so any file of that name is from before that pass.
   const unlistedBytes = isCompacted && checkpoint?.sealedSizes !== undefined && logName > oldestListed
