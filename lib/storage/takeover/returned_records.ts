@@ -26,8 +26,11 @@ export async function completeLostSegments(leader: Leader, { state, names }: Par
     const candidates = state.live.filter(({ epoch, baseOffset }) =>
       epoch >= lost.epoch && baseOffset >= lost.baseOffset && baseOffset < lost.baseOffset + SKIPPED_OFFSETS
     );
-    const segment = candidates.findLast(({ epoch }) => epoch === candidates[0].epoch);
-    if (!segment?.endOffset) continue;
+    // Without a manifest, the recorded epoch is too low. Otherwise a higher epoch is that of a later leader's segment.
+    const [first] = candidates;
+    if (first?.epoch !== lost.epoch && first?.baseOffset !== lost.baseOffset) continue;
+    const segment = candidates.findLast(({ epoch }) => epoch === first.epoch)!;
+    if (segment.endOffset === null) continue;
     const path = `${fence.folder}/${name}`;
     const piece = { segmentBase: lost.baseOffset, position: lost.position, batches: await fence.disk.readFile(path) };
     const tail = { pieces: [piece], syncedOffset: 0, isEndKnown: true };
