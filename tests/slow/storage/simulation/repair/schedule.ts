@@ -144,14 +144,20 @@ class Schedule {
     this.#noteEpochs();
     const stored = files.allIds();
     for (const sent of [...this.#stored.difference(stored)].map((id) => model.sent[id])) {
-      // Giving up the oldest segments is a deletion.
-      const isDeleted = () => model.isGivenUp(sent) && files.logs().every((log) => log.baseOffset > sent.offset!);
-      if (model.mustKeep(sent) && !isDeleted()) {
+      if (model.mustKeep(sent) && !this.#wentWithOldestSegments(sent)) {
         throw new Violation("preservation", `no file has the valid batch of offset ${sent.offset} any more`);
       }
     }
     this.#stored = stored;
     if (this.random.chance(0.3)) this.#lateWrites.shift()?.();
+  }
+
+  /** Giving up the oldest segments deletes their files, with any record that a file hides past its segment's end. */
+  #wentWithOldestSegments(sent: Sent): boolean {
+    const { files, model } = this.world;
+    const earlier = files.logs().filter(({ baseOffset }) => baseOffset <= sent.offset!);
+    if (model.isGivenUp(sent)) return earlier.length === 0;
+    return sent.isForgettable && model.givenUp.length > 0 && earlier.every(({ epoch }) => epoch > sent.leaderEpoch);
   }
 
   // The log.
