@@ -8,6 +8,8 @@ import type { Outcome, Result } from "./results.ts";
 /** The reason, and then regular expressions for `Class.method`. A class without a method stands for all its tests. */
 type Rule = readonly [reason: string, ...tests: string[]];
 
+/** Follows the name of a class in a pattern; see {@link matches}. */
+const NOT_NESTED = "(?!\\$)";
 /** Passes only if the client learns of its auto-created topic before it finds a coordinator. Kafka has to create one. */
 const INTERRUPTED_CLOSE = "PlaintextConsumerTest.testAsyncConsumerCloseLeavesGroupOnInterrupt";
 /** The client can hang if it closes with a share session. With Kafka, it has no partition yet, and so no session. */
@@ -149,8 +151,9 @@ const differences: Rule[] = [
   ],
   [
     "a small group does not wait for the default assignment interval",
-    "ConsumerGroupHeartbeatRequestTest.testConsumerGroupHeartbeatRebalance",
-    "ConsumerProtocolMigrationTest.test(DowngradeMigrationPolicy|OnlineMigrationWith\\w+AssignmentStrategyAnd\\w+Members)",
+    `ConsumerGroupHeartbeatRequestTest${NOT_NESTED}.testConsumerGroupHeartbeatRebalance`,
+    `ConsumerProtocolMigrationTest${NOT_NESTED}.testDowngradeMigrationPolicy`,
+    `ConsumerProtocolMigrationTest${NOT_NESTED}.testOnlineMigrationWith\\w+AssignmentStrategyAnd\\w+Members`,
   ],
   [
     "Metadata answers with the topic that it creates",
@@ -232,8 +235,8 @@ export function withKnownReason(result: Result): Result {
 /** The patterns of all rules. */
 export const listedPatterns = Object.values(rules).flat().flatMap(([, ...patterns]) => patterns);
 
-/** A pattern for a class also matches the classes that are nested in it. */
+/** A pattern for a class also matches the classes that are nested in it, unless it has {@link NOT_NESTED}. */
 export function matches(pattern: string, test: string): boolean {
-  const names = [test, test.replace(/\$\w+/, "")];
+  const names = pattern.includes(NOT_NESTED) ? [test] : [test, test.replace(/\$\w+/, "")];
   return names.some((name) => new RegExp(`/(${pattern})([.#]|$)`).test(name));
 }
