@@ -61,9 +61,8 @@ function save(fresh: Results): void {
     Object.keys(sections).filter((name) => name in merged).map((name) => [name, merged[name]]),
   );
   const json = JSON.stringify(results, null, 2).replace(/\[[\d\s.,]+\]/g, (numbers) => numbers.replace(/\s/g, ""));
-  for (const [path, text] of resultFiles(results, readSource("README.md")).set(FIGURES, `${json}\n`)) {
-    Deno.writeTextFileSync(path, text);
-  }
+  Deno.writeTextFileSync(FIGURES, `${json}\n`);
+  for (const [path, text] of resultFiles(results, readSource("README.md"))) Deno.writeTextFileSync(path, text);
 }
 
 function circumstances({ figures }: Section): string {
