@@ -39,7 +39,7 @@ const OPTIONAL = ["large"];
 const FIGURES = "bench/results/figures.json";
 
 export const resultsBenchmark = new Command("results")
-  .description("The published figures and their chart, in about three hours")
+  .description("The published figures and their chart, in about two hours")
   .addArgument(new Argument("[section...]", `by default all but ${OPTIONAL.join(", ")}`).choices(Object.keys(sections)))
   .option("--small", "only try the sections out, and save nothing", false)
   .option("--render", "write the page from the saved figures, and measure nothing")

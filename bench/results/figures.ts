@@ -7,7 +7,6 @@ export const KAAS = "kaas";
 export const WITHOUT_SYNCS = "kaas without syncs";
 export const FSYNC = "Kafka with fsync";
 export const DEFAULTS = "Kafka's defaults";
-export const TWO_REPLICAS = "Kafka with two replicas";
 export const THREE_REPLICAS = "Kafka with three replicas";
 
 export interface Figure {

@@ -12,15 +12,14 @@ import {
 } from "../support/brokers.ts";
 import { leadersOf } from "../support/steady_producer.ts";
 import { evictScript, kload, output, pause, secondsOf, slowSyncs, type Tools } from "../support/tools.ts";
-import { warmUp } from "../support/warm_up.ts";
-import { FAULTS, KAAS, longestWaitIn, TWO_REPLICAS } from "./figures.ts";
+import { FAULTS, KAAS, longestWaitIn } from "./figures.ts";
 import { type Measure, Rows } from "./rows.ts";
 
 const SYNC_DELAY_MS = 5;
 const BULK_RECORD_BYTES = 100_000;
 /** Idle CPU and the usual wait are measured for this long, just before the fault. */
 const CALM_SECONDS = 3;
-/** Longer than either system takes to notice a fault. The run then goes on until all records are acknowledged. */
+/** Longer than kaas takes to notice a fault. The run then goes on until all records are acknowledged. */
 const SECONDS_AFTER = 12;
 
 interface Load {
@@ -30,118 +29,87 @@ interface Load {
   readonly gigabytes: number;
   /** Of both brokers together. */
   readonly recordsPerSecond: number;
-  /** How long the measured run goes on before the fault is prepared. */
-  readonly leadSeconds: number;
-  /** Whether Kafka is measured too. Both systems are then warmed up first. */
-  readonly isCompared: boolean;
+  readonly warmUpSeconds: number;
 }
 
 /** The survivor is the controller. */
 type Pair = readonly [survivor: ClusterMember, victim: ClusterMember];
 
-const CLUSTERS = {
-  async [KAAS](brokers: Brokers): Promise<Pair> {
-    // Under one host name, a file lock would tell the survivor of a crash at once.
-    const ownHostName = ["unshare", "--map-root-user", "--uts", "sh", "-ec", 'hostname host$$; exec "$@"', "-"];
-    const command = [...ownHostName, ...await slowSyncs(brokers.folder("library"), SYNC_DELAY_MS), ...kaasCommand()];
-    const [first, second] = await brokers.kaasCluster("kaas", 2, [], command);
-    const lease = await Deno.readTextFile(`${first.dataFolder}/__cluster/controller.lease`);
-    return lease.includes(`"kaas-${first.nodeId}"`) ? [first, second] : [second, first];
-  },
-  async [TWO_REPLICAS](brokers: Brokers): Promise<Pair> {
-    const [first, second] = await brokers.kafkaCluster("kafka", 2, "default", [], { controllers: 1 });
-    return [first, second];
-  },
-};
+async function startPair(brokers: Brokers): Promise<Pair> {
+  // Under one host name, a file lock would tell the survivor of a crash at once.
+  const ownHostName = ["unshare", "--map-root-user", "--uts", "sh", "-ec", 'hostname host$$; exec "$@"', "-"];
+  const command = [...ownHostName, ...await slowSyncs(brokers.folder("library"), SYNC_DELAY_MS), ...kaasCommand()];
+  const [first, second] = await brokers.kaasCluster("kaas", 2, [], command);
+  const lease = await Deno.readTextFile(`${first.dataFolder}/__cluster/controller.lease`);
+  return lease.includes(`"kaas-${first.nodeId}"`) ? [first, second] : [second, first];
+}
 
 export const smallFailover = section(
   "Losing a broker",
-  { partitions: 12, gigabytes: 0, recordsPerSecond: 2000, leadSeconds: 1, isCompared: true },
+  { partitions: 12, gigabytes: 0, recordsPerSecond: 2000, warmUpSeconds: 5 },
   `Two brokers with default sessions share a machine and its disk, and lead 12 partitions each. One franz-go producer
-spreads 2,000 records/s of 1,000 bytes over all partitions, with \`acks=all\`. After the warm-up and ${CALM_SECONDS} s for the rows
+spreads 2,000 records/s of 1,000 bytes over all partitions, with \`acks=all\`. After 5 s to warm up and ${CALM_SECONDS} s for the rows
 "before", the broker that is not the controller gets SIGTERM (a stop), SIGKILL (a crash) or SIGSTOP (like a dead machine, it
 answers nothing). The load goes on for ${SECONDS_AFTER} s. A record's wait runs from when it was due until it is acknowledged.
 
 - The producer retries after at most 250 ms, and has \`MetadataMinAge\` at 50 ms. The default of 5 s can add that much to a wait.
 - After SIGSTOP, the producer asks a random broker for metadata. Half the time that is the silent one, which costs up to 30 s
-  more, with either system. So that row is a matter of chance, and three rounds may all fall on one side.
-- Each sync of kaas is delayed by ${SYNC_DELAY_MS} ms; Kafka does not sync. A network volume would delay other file operations too.`,
+  more. So that row is a matter of chance, and three rounds may all fall on one side.
+- Each sync is delayed by ${SYNC_DELAY_MS} ms. A network volume would delay other file operations too.`,
 );
 
 export const busyFailover = section(
   "Losing a busy broker",
-  { partitions: 1000, gigabytes: 0, recordsPerSecond: 500, leadSeconds: 40, isCompared: false },
-  "The same for kaas alone, with 1,000 partitions on each broker, 500 records/s, and 40 s to warm up.",
+  { partitions: 1000, gigabytes: 0, recordsPerSecond: 500, warmUpSeconds: 40 },
+  "The same with 1,000 partitions on each broker, 500 records/s, and 40 s to warm up.",
 );
 
 export const fullFailover = section(
   "Losing a broker with full partitions",
-  { partitions: 50, gigabytes: 2, recordsPerSecond: 2000, leadSeconds: 5, isCompared: false },
-  `The same for kaas alone, with 5 s to warm up. Each broker has 50 partitions, which have just received 2 GB in all. Their
+  { partitions: 50, gigabytes: 2, recordsPerSecond: 2000, warmUpSeconds: 5 },
+  `The same with 50 partitions on each broker, which have just received 2 GB in all. Their
 segments are not in the page cache.`,
 );
 
 function section(title: string, fullLoad: Load, note: string): Measure {
   return async ({ tools, isSmall }) => {
     const load = isSmall
-      ? { ...fullLoad, partitions: 2, gigabytes: fullLoad.gigabytes / 2000, leadSeconds: 1 }
+      ? { ...fullLoad, partitions: 2, gigabytes: fullLoad.gigabytes / 2000, warmUpSeconds: 1 }
       : fullLoad;
     const rows = new Rows();
     const rowOf = (name: string, unit: string) => ({ name, unit, partitions: load.partitions });
     for (const fault of FAULTS) {
-      for (const column of load.isCompared ? [KAAS, TWO_REPLICAS] as const : [KAAS] as const) {
-        await output("sync", []);
-        await withBrokers(tools, async (brokers) => {
-          const pair = await CLUSTERS[column](brokers);
-          using _ = { [Symbol.dispose]: () => pair.forEach((one) => one.kill()) };
-          const producer = producerFor({ tools, column, pair, load });
-          if (load.isCompared && !isSmall) {
-            const row = rowOf(`${fault.name}: median wait before`, "ms");
-            const round = async () => (await producer.steadily(CALM_SECONDS)).ack_ms.p50;
-            const warmed = await warmUp({ members: pair, unit: row.unit, round });
-            rows.addWarmUp(column, row, warmed);
-            rows.add(column, row, warmed.values.at(-1)!);
-          }
-          const found = await measure(producer, pair, load, fault.signal);
-          rows.add(column, rowOf(longestWaitIn(fault), "s"), found.longestWaitSeconds);
-          if (found.exitSeconds) rows.add(column, rowOf(`${fault.name}: time to exit`, "s"), found.exitSeconds);
-          rows.add(column, rowOf(`${fault.name}: longest wait before`, "s"), found.waitBeforeSeconds);
-          rows.add(column, rowOf(`${fault.name}: idle CPU before`, "%"), found.idlePercent);
-        });
-      }
+      await output("sync", []);
+      const found = await withBrokers(tools, async (brokers) => {
+        const pair = await startPair(brokers);
+        return await measure(tools, pair, load, fault.signal).finally(() => pair.forEach((one) => one.kill()));
+      });
+      rows.add(KAAS, rowOf(longestWaitIn(fault), "s"), found.longestWaitSeconds);
+      if (found.exitSeconds) rows.add(KAAS, rowOf(`${fault.name}: time to exit`, "s"), found.exitSeconds);
+      rows.add(KAAS, rowOf(`${fault.name}: longest wait before`, "s"), found.waitBeforeSeconds);
+      rows.add(KAAS, rowOf(`${fault.name}: idle CPU before`, "%"), found.idlePercent);
     }
     return { title, note, figures: rows.all };
   };
 }
 
-/** Returns the two ways to write to the topic. The first run creates it. */
-function producerFor({ tools, column, pair, load }: { tools: Tools; column: string; pair: Pair; load: Load }) {
-  const topic = `--topic t --partitions ${2 * load.partitions} --replication ${column === KAAS ? 1 : 2}`;
-  const run = (scenario: string) => kload(tools, bootstrapOf([pair[0]]), `${scenario} ${topic}`);
-  return {
-    steadily: (seconds: number) =>
-      run(`latency --timeline --linger 5ms --rate ${load.recordsPerSecond} --duration ${seconds}s`),
-    inBulk: (bytes: number) =>
-      run(`produce --size ${BULK_RECORD_BYTES} --records ${bytes / BULK_RECORD_BYTES} --linger 100ms`),
-  };
-}
-
-async function measure(
-  producer: ReturnType<typeof producerFor>,
-  [survivor, victim]: Pair,
-  load: Load,
-  signal: Deno.Signal,
-) {
-  await producer.steadily(1);
+async function measure(tools: Tools, [survivor, victim]: Pair, load: Load, signal: Deno.Signal) {
+  const run = (scenario: string) =>
+    kload(tools, bootstrapOf([survivor]), `${scenario} --topic t --partitions ${2 * load.partitions}`);
+  const writeSteadily = (seconds: number) =>
+    run(`latency --timeline --linger 5ms --rate ${load.recordsPerSecond} --duration ${seconds}s`);
+  // The first run creates the topic.
+  await writeSteadily(1);
   if (load.gigabytes > 0) {
-    await producer.inBulk(2 * load.gigabytes * 1e9);
+    const records = 2 * load.gigabytes * 1e9 / BULK_RECORD_BYTES;
+    await run(`produce --size ${BULK_RECORD_BYTES} --records ${records} --linger 100ms`);
     await output("sh", ["-c", evictScript(victim.dataFolder)]);
   }
   const leaders = [...(await leadersOf(survivor, "t")).values()];
   assert.equal(leaders.filter((nodeId) => nodeId === victim.nodeId).length, load.partitions);
 
-  const writing = producer.steadily(load.leadSeconds + CALM_SECONDS + SECONDS_AFTER);
-  await pause(1000 * load.leadSeconds);
+  const writing = writeSteadily(load.warmUpSeconds + CALM_SECONDS + SECONDS_AFTER);
+  await pause(1000 * load.warmUpSeconds);
   const calmMs = Date.now();
   const idlePercent = await idlePercentFor(CALM_SECONDS);
   const faultMs = Date.now();

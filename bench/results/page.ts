@@ -51,7 +51,7 @@ Each section names its machine. The machines differ up to threefold in speed, so
   return new Map([
     ["bench/results/summary.svg", summary],
     ["bench/results.md", `${parts.join("\n\n")}\n`],
-    ["README.md", withCurrentWaits(readme, results["small-failover"])],
+    ["README.md", withCurrentWaits(readme, results)],
   ]);
 }
 

@@ -1,19 +1,24 @@
 /** Turns `figures.json` into the README's table of waits. Pure. */
 
 import { median } from "../support/tools.ts";
-import { FAULTS, KAAS, longestWaitIn, type Section, TWO_REPLICAS } from "./figures.ts";
+import { FAULTS, KAAS, longestWaitIn, type Results } from "./figures.ts";
+
+/** The heading of a row, by section. */
+const ROWS = { "small-failover": "12", "full-failover": "50, with 2 GB", "busy-failover": "1,000" };
 
 const seconds = new Intl.NumberFormat("en", { maximumSignificantDigits: 2 }).format;
 
-/** Returns the README with its only table replaced by the waits of this section. */
-export function withCurrentWaits(readme: string, { figures }: Section): string {
-  const waits = FAULTS.map((fault) => figures.find(({ name }) => name === longestWaitIn(fault))!.rounds);
-  const rowOf = (column: string) => [column, ...waits.map((rounds) => `${seconds(median(rounds[column]))} s`)];
+/** Returns the README with its only table replaced. */
+export function withCurrentWaits(readme: string, results: Results): string {
+  const waitsIn = (section: string) =>
+    FAULTS.map((fault) => {
+      const { rounds } = results[section].figures.find(({ name }) => name === longestWaitIn(fault))!;
+      return `${seconds(median(rounds[KAAS]))} s`;
+    });
   const rows = [
-    ["", ...FAULTS.map(({ name }) => name)],
+    ["The broker's partitions", ...FAULTS.map(({ name }) => name)],
     ["---", ...FAULTS.map(() => "---:")],
-    rowOf(KAAS),
-    rowOf(TWO_REPLICAS),
+    ...Object.entries(ROWS).map(([section, heading]) => [heading, ...waitsIn(section)]),
   ];
   return readme.replace(/(^\|.*\n)+/m, rows.map((cells) => `| ${cells.join(" | ")} |\n`).join(""));
 }

@@ -40,10 +40,8 @@ export function inThreeRounds(measure: Measure): Measure {
   return async ({ tools, isSmall }) => {
     const once = () => withBrokers(tools, (brokers) => measure({ tools, brokers, isSmall }));
     const [first, ...others] = await Array.fromAsync({ length: isSmall ? 1 : 3 }, once);
-    for (const [at, { rounds, warmUps = {} }] of first.figures.entries()) {
-      const later = others.map(({ figures }) => figures[at]);
-      for (const column in rounds) rounds[column].push(...later.flatMap((figure) => figure.rounds[column]));
-      for (const column in warmUps) warmUps[column].push(...later.flatMap((figure) => figure.warmUps![column]));
+    for (const [at, { rounds }] of first.figures.entries()) {
+      for (const column in rounds) rounds[column].push(...others.flatMap(({ figures }) => figures[at].rounds[column]));
     }
     return first;
   };
