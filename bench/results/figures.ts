@@ -17,8 +17,8 @@ export interface Figure {
   readonly partitions?: number;
   /** The result of each round, by broker or another heading of a column. */
   readonly rounds: Record<string, number[]>;
-  /** By column: the rounds that came before, for each start of its brokers. Only the first figure of a load has them. */
-  warmUps?: Record<string, WarmUp[]>;
+  /** By column: the rounds that came before. Only the first figure of a load has them. */
+  warmUps?: Record<string, WarmUp>;
 }
 
 export interface Section {

@@ -78,11 +78,9 @@ export function tableOf(figures: readonly Figure[]): string {
 /** Returns the paragraphs that show the rounds of the warm-up, folded away; none if there was no warm-up. */
 function warmUpsOf(figures: readonly Figure[]): string[] {
   const rows = figures.flatMap(({ warmUps = {}, ...row }) =>
-    Object.entries(warmUps).flatMap(([column, all]) =>
-      all.map((
-        { values, cpuSeconds },
-      ) => [`${labelOf(row)}, ${row.unit}`, column, values.join(" "), cpuSeconds.join(" ")])
-    )
+    Object.entries(warmUps).map(([column, { values, cpuSeconds }]) => {
+      return [`${labelOf(row)}, ${row.unit}`, column, values.join(" "), cpuSeconds.join(" ")];
+    })
   );
   if (rows.length === 0) return [];
   const table = markdownTable([["", "", "Each round", "The brokers' CPU seconds"], Array(4).fill("---"), ...rows]);

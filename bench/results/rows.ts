@@ -25,7 +25,7 @@ export class Rows {
 
   addWarmUp(column: string, row: Row, warmUp: WarmUp): void {
     const warmUps = this.#figureOf(row).warmUps ??= {};
-    (warmUps[column] ??= []).push(warmUp);
+    warmUps[column] = warmUp;
   }
 
   #figureOf(row: Row): Figure {
