@@ -15,7 +15,7 @@ import { Mutex } from "../../base/async/mutex.ts";
 import { finishesWithin } from "../../base/clock.ts";
 import { assert } from "../../base/errors.ts";
 import { logFileName, walPointerName } from "../../partition_state.ts";
-import { baseOffset, HEADER_BYTES } from "../../protocol/records/batch.ts";
+import { baseOffset, HEADER_BYTES, sizeInBytes } from "../../protocol/records/batch.ts";
 import type { Segment } from "../segment/segment.ts";
 import { encodeLabel, MAX_BATCHES_BYTES, type WalLabel } from "../wal/wal_entry.ts";
 import type { CommittedPiece, WalLog } from "../wal/wal_log.ts";
@@ -32,6 +32,9 @@ const HOLDING_UP_MS = 250;
  * min, 16 min), so that a log with regular pauses does not wait for a new pointer after each pause.
  */
 const POINTER_KEPT = { minMs: 15_000, maxMs: 16 * 60_000, factor: 4 };
+
+/** What a producer with Java's defaults has in flight for a partition. On a slow volume, one commit takes all of that. */
+const WINDOW_BYTES = 5 * 16 * 1024;
 
 /** The WAL that a log may use, and the label that names the log's partition in that WAL. */
 export interface WalAccess {
@@ -88,9 +91,12 @@ export class LogWal implements WalLog {
     return this.#state.flushedOffset;
   }
 
-  /** Asks the WAL to commit the appends so far. Returns false if the log has to sync its segment instead. */
-  request(): boolean {
-    if (!this.#hasSmallPiece()) return false;
+  /**
+   * Asks the WAL to commit the appends so far. Returns false if the log has to sync its segment instead.
+   * @param batchBytes the size of the latest append
+   */
+  request(batchBytes: number): boolean {
+    if (batchBytes > MAX_BATCHES_BYTES || !this.#hasFewNewBytes()) return false;
     if (this.#isQueued) return true;
     if (!this.#pointerChanges.isIdle || !this.#wal.admits(this, this.#commit.isRunning)) return false;
     this.#isQueued = true;
@@ -105,16 +111,19 @@ export class LogWal implements WalLog {
   }
 
   takePiece(nowMs: number): CommittedPiece | null {
-    if (!this.#hasPointer || !this.#hasSmallPiece()) {
+    const length = this.#hasPointer && this.#hasFewNewBytes() ? pieceLength(this.#segment, this.#takenPosition) : 0;
+    if (length === 0) {
       this.refused();
       return null;
     }
     const segment = this.#segment;
     const position = this.#takenPosition;
-    const endOffset = this.#state.logEndOffset;
+    const leavesRest = position + length < segment.sizeBytes;
+    const endOffset = leavesRest ? baseOffset(headerAt(segment, position + length)) : this.#state.logEndOffset;
     if (position === this.#durablePosition) segment.markFollowsSync(position);
-    this.#isQueued = false;
-    this.#takenPosition = segment.sizeBytes;
+    if (leavesRest) this.#wal.enqueue(this);
+    this.#isQueued = leavesRest;
+    this.#takenPosition += length;
     this.#takenOffset = endOffset;
     this.#takenAtMs = nowMs;
     return {
@@ -124,7 +133,7 @@ export class LogWal implements WalLog {
       segment,
       segmentBase: segment.baseOffset,
       position,
-      length: segment.sizeBytes - position,
+      length,
       endOffset,
       followsWriteBack: position === this.#flushedPosition,
     };
@@ -233,12 +242,13 @@ export class LogWal implements WalLog {
   }
 
   /** Returns whether the batches that are not yet part of a commit may go to the WAL. */
-  #hasSmallPiece(): boolean {
+  #hasFewNewBytes(): boolean {
     const { active, isRolling, stalled } = this.#state;
     if (isRolling || stalled !== null || this.#isLeaving || this.#isWriteBackLate) return false;
     this.#follow(active);
     const bytes = active.sizeBytes - this.#takenPosition;
-    return bytes > 0 && bytes <= MAX_BATCHES_BYTES && active.isInMemory(this.#takenPosition);
+    const maxBytes = this.#wal.pipeline.isSlow ? WINDOW_BYTES : MAX_BATCHES_BYTES;
+    return bytes > 0 && bytes <= maxBytes && active.isInMemory(this.#takenPosition);
   }
 
   #follow(segment: Segment): void {
@@ -272,4 +282,21 @@ export class LogWal implements WalLog {
     this.#hasPointer = hasPointer;
     this.#wal.setPointing(this, hasPointer);
   }
+}
+
+/** Returns the size of the whole batches from `position` on that fit into a WAL entry. They must be in memory. */
+function pieceLength(segment: Segment, position: number): number {
+  if (segment.sizeBytes - position <= MAX_BATCHES_BYTES) return segment.sizeBytes - position;
+  for (let length = 0;;) {
+    const batchBytes = sizeInBytes(headerAt(segment, position + length));
+    if (length + batchBytes > MAX_BATCHES_BYTES) return length;
+    length += batchBytes;
+  }
+}
+
+function headerAt(segment: Segment, position: number): Uint8Array {
+  const header = new Uint8Array(HEADER_BYTES);
+  const isInMemory = segment.readFromMemory(position, header);
+  assert(isInMemory, "the batches of a piece are in memory");
+  return header;
 }

@@ -7,6 +7,10 @@
  *
  * Volumes limit or bill their syncs, so overlapping commits start at least {@link MIN_INTERVAL_MS} apart on average. An
  * *expedited* commit does not wait for its interval, as long as earlier, longer intervals keep that average.
+ *
+ * A producer whose window is full expedites a commit, and answers its responses with the next full window. If the first
+ * of those requests took a commit by itself, each window would use two of the limited syncs. So after an expedited
+ * commit, the next waits up to {@link REFILL_MS} to be expedited too.
  */
 
 import type { Clock } from "../../base/clock.ts";
@@ -16,6 +20,8 @@ import { LANES } from "./commit_table.ts";
 const MIN_INTERVAL_MS = 2;
 /** The most time that long intervals can save for expedited commits. Bounds a burst to two extra commits. */
 const MAX_SAVED_MS = 2 * MIN_INTERVAL_MS;
+/** How long a producer gets to fill its window again. */
+const REFILL_MS = 2;
 /** Waits are rounded to whole milliseconds, so a commit may begin this early. The next interval makes up for that. */
 const ROUNDING_MS = 0.5;
 /** The volume's round trip is the fastest of this many recent syncs. The rest may have met a busy disk or thread. */
@@ -30,6 +36,8 @@ export class CommitPipeline {
   /** By how much the recent intervals exceeded the minimum, in sum. */
   #savedMs = 0;
   #isExpedited = false;
+  /** Until this monotonic time, only an expedited commit may begin. */
+  #refillEndMs = -Infinity;
   /** Resolves to whether the latest commit is durable. */
   #last = Promise.resolve(true);
   /** Makes the caller of {@link whenReady} ask again. */
@@ -63,13 +71,18 @@ export class CommitPipeline {
     this.#wake();
   }
 
+  /** The monotonic time from which the next commit may begin, if a lane is free. */
+  get #nextBeginMs(): number {
+    if (this.#inFlight === 0) return this.#isExpedited ? -Infinity : this.#refillEndMs;
+    const earliestMs = this.#lastBeganMs + MIN_INTERVAL_MS - this.#savedMs;
+    if (this.#isExpedited) return earliestMs;
+    const evenMs = this.#lastBeganMs + Math.max(this.#roundTripMs / LANES, MIN_INTERVAL_MS);
+    return Math.max(earliestMs, evenMs, this.#refillEndMs);
+  }
+
   /** Returns null if a commit may begin now, or else a promise after which to ask again. For one caller at a time. */
   whenReady(): Promise<void> | null {
-    if (this.#inFlight === 0) return null;
-    const evenMs = Math.max(this.#roundTripMs / LANES, MIN_INTERVAL_MS);
-    const shortestMs = MIN_INTERVAL_MS - this.#savedMs;
-    const intervalMs = this.#isExpedited ? shortestMs : Math.max(shortestMs, evenMs);
-    const waitMs = Math.round(this.#lastBeganMs + intervalMs - this.clock.monotonicMs());
+    const waitMs = Math.round(this.#nextBeginMs - this.clock.monotonicMs());
     const hasLane = this.#inFlight < LANES;
     if (hasLane && waitMs <= 0) return null;
     return new Promise((resolve) => {
@@ -92,11 +105,14 @@ export class CommitPipeline {
     const savedMs = this.#savedMs + (beganMs - this.#lastBeganMs) - MIN_INTERVAL_MS;
     this.#savedMs = Math.min(Math.max(savedMs, -ROUNDING_MS), MAX_SAVED_MS);
     this.#lastBeganMs = beganMs;
+    const isExpedited = this.#isExpedited;
     this.#isExpedited = false;
+    this.#refillEndMs = -Infinity;
     this.#last = writing.then(async (isWritten) => {
       if (isWritten) this.noteSync(this.clock.monotonicMs() - beganMs);
       const isDurable = await earlier && isWritten;
       this.#inFlight--;
+      if (isExpedited && this.isSlow) this.#refillEndMs = this.clock.monotonicMs() + REFILL_MS;
       this.#wake();
       complete(isDurable);
       return isDurable;

@@ -29,7 +29,7 @@ export interface CommitTable<Label = WalLabel> {
   readonly number: number;
   readonly durableCount: number;
   readonly isLast: boolean;
-  /** One row for each log in the commit. Only a log's first row in a set has the label that names its partition. */
+  /** One row for each piece in the commit. Only a log's first row in a set has the label that names its partition. */
   readonly rows: readonly { readonly logId: number; readonly endOffset: number; readonly label: Label | null }[];
 }
 

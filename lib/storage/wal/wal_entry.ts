@@ -31,7 +31,7 @@ import { crc32c } from "../../protocol/records/crc32c.ts";
 import type { ScanSource } from "../segment/batch_scan.ts";
 
 export const ENTRY_HEADER_BYTES = 44;
-/** The most that one log puts in a WAL commit. A log with more new bytes syncs its segment, and writes them once. */
+/** The most bytes of batches in one entry. A larger batch goes straight to its segment, and is written once. */
 export const MAX_BATCHES_BYTES = 64 * 1024;
 /** Header and body are always smaller than this. */
 const MAX_ENTRY_BYTES = MAX_BATCHES_BYTES + 1024;

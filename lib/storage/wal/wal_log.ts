@@ -24,7 +24,10 @@ export interface WalLog {
   readonly label: Uint8Array;
   /** The log's segments are synced below this offset. */
   readonly flushedOffset: number;
-  /** Returns the batches not yet part of a commit. Null if there are none, or if the log syncs its segment instead. */
+  /**
+   * Returns the next batches that are not yet part of a commit, and joins the queue again if they do not all fit into an
+   * entry. Null if there are none, or if the log syncs its segment instead.
+   */
   takePiece(nowMs: number): CommittedPiece | null;
   /** Acknowledges a piece's batches. Called when their commit is durable and has passed the `CommitBarrier`. */
   committed(piece: CommittedPiece): void;

@@ -41,6 +41,18 @@ async function crashedWorld(): Promise<WalWorld> {
   return world;
 }
 
+/** The last commit has a default producer's window for each busy partition, and so two pieces of each. */
+async function crashedAfterWindow(): Promise<WalWorld> {
+  const { world, leader } = await WalWorld.create();
+  await leader.slowDown(3);
+  await world.pass(60_000, 1000);
+  await world.disk.syncFolder(folderOfPartition(QUIET));
+  await Promise.all([leader.write(BUSY), world.pass(30, 3)]);
+  await Promise.all([leader.writeWindow(BUSY), world.pass(300, 3)]);
+  await world.crash();
+  return world;
+}
+
 async function lossesIn(world: WalWorld, disk: ReadOnlyDisk = world.disk): Promise<(WalLoss | undefined)[]> {
   const walReader = new WalReader();
   return await Array.fromAsync(world.all.map(folderOfPartition), async (folder) => {
@@ -100,8 +112,12 @@ async function assertRecovers(world: WalWorld): Promise<WalNode> {
 }
 
 /** Damages a file of a new world, and later puts the file back. Resolves to the partitions that were concerned. */
-async function tryDamage(name: string, damage: (bytes: Uint8Array) => Uint8Array | null): Promise<number[]> {
-  const world = await crashedWorld();
+async function tryDamage(
+  name: string,
+  damage: (bytes: Uint8Array) => Uint8Array | null,
+  newWorld = crashedWorld,
+): Promise<number[]> {
+  const world = await newWorld();
   const path = `${WAL}/${name}`;
   const intact = await world.disk.readFile(path);
   await world.setFile(path, damage(intact.slice()));
@@ -113,8 +129,8 @@ async function tryDamage(name: string, damage: (bytes: Uint8Array) => Uint8Array
 }
 
 /** The world is the same each time, so one serves as the map of all. */
-async function entriesByFile(): Promise<Map<string, WalEntry[]>> {
-  const { disk } = await crashedWorld();
+async function entriesByFile(newWorld = crashedWorld): Promise<Map<string, WalEntry[]>> {
+  const { disk } = await newWorld();
   const byFile = new Map<string, WalEntry[]>();
   for (const file of (await readWalFolder(disk, WAL)).found) {
     const entries: WalEntry[] = [];
@@ -137,6 +153,21 @@ Deno.test("A flipped bit in a WAL's records affects one partition, and one in it
       }
     }
   }
+});
+
+Deno.test("A flipped bit in either piece of a log in one commit affects only that partition", async () => {
+  const pieceCounts = [];
+  for (const [name, entries] of await entriesByFile(crashedAfterWindow)) {
+    const pieces = entries.filter(({ length }) => length > 16_000);
+    pieceCounts.push(pieces.length);
+    for (const { filePosition, length } of pieces) {
+      for (const distance of [17, ENTRY_HEADER_BYTES + length - 1]) {
+        const concerned = await tryDamage(name, flipped(filePosition + distance), crashedAfterWindow);
+        assert.equal(concerned.length, 1, `${name} at ${filePosition + distance}`);
+      }
+    }
+  }
+  assert.equal(Math.max(...pieceCounts), 2 * BUSY.length);
 });
 
 Deno.test("A truncated WAL file affects the partitions whose entries are cut off", async () => {

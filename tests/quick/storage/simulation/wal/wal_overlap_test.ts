@@ -3,10 +3,11 @@
 import assert from "node:assert/strict";
 import { sleep } from "../../../../../lib/base/clock.ts";
 import { LANES } from "../../../../../lib/storage/wal/commit_table.ts";
+import { readWalFolder, scanWalFile, walFolderOf } from "../../../../../lib/storage/wal/wal_files.ts";
 import { WAL_LIMITS } from "../../../../../lib/storage/wal/write_ahead_log.ts";
 import { DiskError } from "../../../../../lib/volume/disk/disk.ts";
 import { forEachSeed } from "../../../../support/seeds.ts";
-import { type WalNode, WalWorld, type WalWorldOptions } from "./wal_world.ts";
+import { DATA, type WalNode, WalWorld, type WalWorldOptions } from "./wal_world.ts";
 
 const SYNC_MS = 20;
 
@@ -72,6 +73,67 @@ Deno.test("A full window is covered by a sync at once, while a trickle waits to 
   await Promise.all([...writes, world.pass(2 * SYNC_MS, 1)]);
   await world.survivesCrash();
 });
+
+Deno.test("On a slow volume, each full window of a default producer takes one sync, and waits only for that", async () => {
+  const syncMs = 3;
+  const requestMs = 0.125;
+  const windows = 10;
+  const { world, leader } = await WalWorld.create({ partitions: 2, setBytes: 1e8 });
+  await leader.write();
+  await leader.slowDown(syncMs);
+  const sendWindow = async () => {
+    let isAnswered = false;
+    let requests = 1;
+    const between = () => world.pass(requestMs, requestMs).then(() => void requests++);
+    const answering = leader.writeWindow(world.all, between).then(() => isAnswered = true);
+    while (requests < 5) await world.disk.settle();
+    while (!isAnswered) await world.pass(requestMs, requestMs);
+    await answering;
+  };
+  await sendWindow();
+  leader.disk.calls = [];
+  const sinceMs = world.clock.monotonicMs();
+  for (let count = 0; count < windows; count++) await sendWindow();
+  assert.equal(leader.disk.matching(/^sync/).length, windows);
+  assert.ok(world.clock.monotonicMs() - sinceMs <= windows * (syncMs + 5 * requestMs));
+  await world.survivesCrash();
+});
+
+for (const [syncMs, waitMs] of [[3, 2], [0, 0]]) {
+  Deno.test(`With syncs of ${syncMs} ms, a record waits ${waitMs} ms for a window that is not filled again`, async () => {
+    const { world, leader } = await WalWorld.create({ partitions: 1 });
+    await leader.write();
+    if (syncMs > 0) await leader.slowDown(syncMs);
+    leader.expedites = true;
+    await Promise.all([leader.write(), world.pass(syncMs, 1)]);
+    leader.expedites = false;
+    const { commits } = leader.counters;
+    const writing = leader.write();
+    await world.disk.settle();
+    let waitedMs = 0;
+    for (; leader.counters.commits === commits; waitedMs++) await world.pass(1, 1);
+    assert.equal(waitedMs, waitMs);
+    await Promise.all([writing, world.pass(syncMs, 1)]);
+  });
+}
+
+Deno.test("On a slow volume, batches of any size get into entries that version 0.6.0 can read, or into their segment", () =>
+  forEachSeed(10, async (seed) => {
+    const { world, leader } = await WalWorld.create({ partitions: 2, seed, setBytes: 1e8 });
+    await leader.slowDown(3);
+    const writes = [];
+    for (let count = 0; count < 100; count++) {
+      leader.expedites = world.random.chance(0.2);
+      writes.push(leader.write([world.random.between(0, 1)], world.random.pick([100, 9000, 16_000, 60_000, 70_000])));
+      if (world.random.chance(0.2)) await world.pass(1, 1);
+    }
+    await Promise.all([...writes, world.pass(100, 1)]);
+    const folder = walFolderOf(DATA, 0);
+    for (const file of (await readWalFolder(world.disk, folder)).found) {
+      await scanWalFile(world.disk, { folder, file }, ({ length }) => assert.ok(length <= 64 * 1024));
+    }
+    await world.survivesCrash();
+  }));
 
 for (const syncMs of [3, SYNC_MS]) {
   Deno.test(`With syncs of ${syncMs} ms, no mix of full windows and trickles exceeds the bound on syncs`, () =>

@@ -76,6 +76,19 @@ for (const [name, operation] of Object.entries(operations)) {
   });
 }
 
+Deno.test("A crash after any disk call of commits with two pieces of each log loses nothing, and looks like no damage", () =>
+  forEachSeed(10, async (seed) => {
+    for (let point = 1, hasCrashed = true; hasCrashed; point++) {
+      const { world, leader } = await withLoggedRecords({ partitions: 2, seed });
+      await leader.slowDown(3);
+      world.disk.crashAfter(world.disk.operations + point);
+      for (let count = 0; count < 2; count++) await Promise.all([leader.writeWindow(), world.pass(4, 1)]);
+      hasCrashed = world.disk.crashed;
+      assert.ok(hasCrashed || point > 4, "the commits did not happen");
+      await world.survivesCrash();
+    }
+  }));
+
 /** A leader is paused in a commit and deposed, goes on, and then all machines lose power. */
 async function failover(flaw: "none" | "replay" | "sync" | "session check", seed: number): Promise<void> {
   const { world, leader } = await WalWorld.create({ seed });

@@ -1,6 +1,7 @@
 /** Nodes that lead many partitions on one simulated disk, each with a write-ahead log, and all that they acknowledged. */
 
 import assert from "node:assert/strict";
+import { sleep } from "../../../../../lib/base/clock.ts";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { silentLogger } from "../../../../../lib/base/observability/logger.ts";
 import { neededWals, partitionStateOf } from "../../../../../lib/partition_state.ts";
@@ -188,6 +189,28 @@ export class WalNode {
       return true;
     }));
     return results.filter(Boolean).length;
+  }
+
+  /**
+   * Sends the five requests that fill the window of a producer with Java's defaults. Resolves when all are answered.
+   * @param between awaited before each request but the first. Without it, the requests arrive together.
+   */
+  async writeWindow(indexes = this.world.all, between?: () => Promise<void>): Promise<void> {
+    const writes = [];
+    for (let request = 1; request <= 5; request++) {
+      if (request > 1 && between) await between();
+      this.expedites = request === 5;
+      writes.push(this.write(indexes, 16_000));
+    }
+    this.expedites = false;
+    await Promise.all(writes);
+  }
+
+  /** Makes each sync take this long, and lets the WAL learn that. */
+  async slowDown(syncMs: number): Promise<void> {
+    const { world } = this;
+    this.disk.before = (call) => call.startsWith("sync") && sleep(world.clock, syncMs);
+    while (!this.wal.pipeline.isSlow) await Promise.all([this.write([0]), world.pass(4 * syncMs, syncMs)]);
   }
 
   /** Returns the value at an offset, or the error. */
