@@ -102,8 +102,7 @@ export const sync: Measure = async ({ tools, brokers, isSmall }) => {
     const broker = await brokers.kaas(`${ms}`, [...await slowSyncs(brokers.folder("library"), ms), ...kaasCommand()]);
     await compare({ tools, clusters: { [`+${ms} ms`]: [broker] }, loads, isSmall, rows });
   }
-  const note = `kaas alone, with one producer and 6 partitions. A delay is added to each sync of the local disk.
-For large batches, the machine's own variation exceeds the effect of 2 ms.`;
+  const note = "kaas alone, with one producer and 6 partitions. A delay is added to each sync of the local disk.";
   return { title: "Slower volumes", note, figures: rows.all };
 };
 

@@ -206,7 +206,7 @@ export interface KaasOptions {
 export function spawnKaas(command: readonly string[], { port, dataFolder, settings }: KaasOptions) {
   const flags = ["--data", dataFolder, "--listen", `127.0.0.1:${port}`, "--log-level", "warn"];
   // The loads delete their topics to get the space back. A baseline may not know this setting.
-  if (command[0] === kaasCommand()[0]) flags.push("--set", "delete.topic.retention.ms=0");
+  if (command.includes(kaasCommand()[0])) flags.push("--set", "delete.topic.retention.ms=0");
   const child = new Deno.Command(command[0], {
     args: [...command.slice(1), ...flags, ...settings.flatMap((setting) => ["--set", setting])],
     cwd: repositoryFolder,
