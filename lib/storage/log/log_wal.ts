@@ -1,5 +1,5 @@
 /**
- * The log's side of the write-ahead log (WAL): hands new batches (a *piece*) to WAL commits, and keeps the *pointer*: a
+ * The log's side of the write-ahead log (WAL): hands new batches, in *pieces*, to WAL commits, and keeps the *pointer*: a
  * file in the partition's folder that tells the next leader which WAL to replay. A *write-back* syncs the segment,
  * after which the log's WAL entries are obsolete.
  *
@@ -64,7 +64,7 @@ export class LogWal implements WalLog {
   #durablePosition = 0;
   /** Below this position, the bytes are durable or in a commit. */
   #takenPosition = 0;
-  /** The end offset of the last piece, and when it was taken (monotonic). */
+  /** The highest end offset of any piece, and when the last piece was taken (monotonic). */
   #takenOffset = 0;
   #takenAtMs = 0;
   #isQueued = false;
@@ -124,7 +124,7 @@ export class LogWal implements WalLog {
     if (leavesRest) this.#wal.enqueue(this);
     this.#isQueued = leavesRest;
     this.#takenPosition += length;
-    this.#takenOffset = endOffset;
+    this.#takenOffset = Math.max(this.#takenOffset, endOffset);
     this.#takenAtMs = nowMs;
     return {
       log: this,

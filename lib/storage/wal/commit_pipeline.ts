@@ -9,8 +9,8 @@
  * *expedited* commit does not wait for its interval, as long as earlier, longer intervals keep that average.
  *
  * A producer whose window is full expedites a commit, and answers its responses with the next full window. If the first
- * of those requests took a commit by itself, each window would use two of the limited syncs. So after an expedited
- * commit, the next waits up to {@link REFILL_MS} to be expedited too.
+ * of those requests took a commit by itself, each window would use two of the limited syncs. So when an expedited
+ * commit completes, the next waits up to {@link REFILL_MS} longer, to be expedited too.
  */
 
 import type { Clock } from "../../base/clock.ts";
@@ -36,8 +36,8 @@ export class CommitPipeline {
   /** By how much the recent intervals exceeded the minimum, in sum. */
   #savedMs = 0;
   #isExpedited = false;
-  /** Until this monotonic time, only an expedited commit may begin. */
-  #refillEndMs = -Infinity;
+  /** Until this monotonic time, only an expedited commit may begin. Set at most once for each commit that waits. */
+  #refillEndMs: number | null = null;
   /** Resolves to whether the latest commit is durable. */
   #last = Promise.resolve(true);
   /** Makes the caller of {@link whenReady} ask again. */
@@ -73,11 +73,12 @@ export class CommitPipeline {
 
   /** The monotonic time from which the next commit may begin, if a lane is free. */
   get #nextBeginMs(): number {
-    if (this.#inFlight === 0) return this.#isExpedited ? -Infinity : this.#refillEndMs;
+    const refillEndMs = this.#refillEndMs ?? -Infinity;
+    if (this.#inFlight === 0) return this.#isExpedited ? -Infinity : refillEndMs;
     const earliestMs = this.#lastBeganMs + MIN_INTERVAL_MS - this.#savedMs;
     if (this.#isExpedited) return earliestMs;
     const evenMs = this.#lastBeganMs + Math.max(this.#roundTripMs / LANES, MIN_INTERVAL_MS);
-    return Math.max(earliestMs, evenMs, this.#refillEndMs);
+    return Math.max(earliestMs, evenMs, refillEndMs);
   }
 
   /** Returns null if a commit may begin now, or else a promise after which to ask again. For one caller at a time. */
@@ -107,12 +108,12 @@ export class CommitPipeline {
     this.#lastBeganMs = beganMs;
     const isExpedited = this.#isExpedited;
     this.#isExpedited = false;
-    this.#refillEndMs = -Infinity;
+    this.#refillEndMs = null;
     this.#last = writing.then(async (isWritten) => {
       if (isWritten) this.noteSync(this.clock.monotonicMs() - beganMs);
       const isDurable = await earlier && isWritten;
       this.#inFlight--;
-      if (isExpedited && this.isSlow) this.#refillEndMs = this.clock.monotonicMs() + REFILL_MS;
+      if (isExpedited && this.isSlow) this.#refillEndMs ??= this.clock.monotonicMs() + REFILL_MS;
       this.#wake();
       complete(isDurable);
       return isDurable;

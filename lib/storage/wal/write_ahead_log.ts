@@ -1,7 +1,7 @@
 /**
  * One sync for the small commits of many logs. A session has one write-ahead log (WAL) in each data folder.
  *
- * A log with new batches joins the queue. A *commit* takes the new batches (a *piece*) of each queued log, and writes
+ * A log with new batches joins the queue. A *commit* takes each queued log's new batches, in *pieces*, and writes
  * and syncs them together. The durable commit passes the `CommitBarrier`, and its pieces are then acknowledged.
  *
  * The WAL is a redo log: an entry has the bytes that its segment will get, and their position. So writing them again

@@ -117,6 +117,28 @@ for (const [syncMs, waitMs] of [[3, 2], [0, 0]]) {
   });
 }
 
+Deno.test("A record behind several windows waits for a free lane, and then only once for a window to be filled", async () => {
+  const syncMs = 8;
+  const { world, leader } = await WalWorld.create({ partitions: 1 });
+  await leader.write();
+  await leader.slowDown(syncMs);
+  const writes = [];
+  leader.expedites = true;
+  for (let lane = 0; lane < LANES; lane++) {
+    if (lane > 0) await world.pass(1, 1);
+    writes.push(leader.write());
+    await world.disk.settle();
+  }
+  leader.expedites = false;
+  let isAnswered = false;
+  writes.push(leader.write().then(() => isAnswered = true));
+  let waitedMs = 0;
+  for (; !isAnswered; waitedMs++) await world.pass(1, 1);
+  const untilFreeLaneMs = syncMs - (LANES - 1);
+  assert.equal(waitedMs, untilFreeLaneMs + 2 + syncMs);
+  await Promise.all(writes);
+});
+
 Deno.test("On a slow volume, batches of any size get into entries that version 0.6.0 can read, or into their segment", () =>
   forEachSeed(10, async (seed) => {
     const { world, leader } = await WalWorld.create({ partitions: 2, seed, setBytes: 1e8 });
