@@ -89,8 +89,9 @@ export async function examinePending(
   const last = state.live.at(-1);
   const segment = last?.epoch === pointer.epoch && !last.isRemote ? last : undefined;
   const patches = segment ? patchesFor(segment, tail.pieces) : [];
-  const baseOffset = tail.pieces.at(-1)?.segmentBase ?? -1;
-  const isOrphaned = baseOffset > (last?.baseOffset ?? -1);
+  const baseOffset = tail.pieces.at(-1)?.segmentBase;
+  // An earlier leader's empty segment may have the same base offset as the missing one.
+  const isOrphaned = baseOffset !== undefined && (last?.epoch !== pointer.epoch || baseOffset > last.baseOffset);
   const orphaned = isOrphaned ? { baseOffset, ...patchesFor({ baseOffset }, tail.pieces).at(-1)! } : undefined;
   if (tail.damagedPaths.length === 0) return { patches, orphaned, syncedOffset, loss: null };
   const { gaps } = segment

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { sleep } from "../../../../lib/base/clock.ts";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { contains } from "../../../../lib/base/offset_range.ts";
-import { awaitedWalName } from "../../../../lib/partition_state.ts";
+import { awaitedWalName, logFileName } from "../../../../lib/partition_state.ts";
 import { nextOffset } from "../../../../lib/protocol/records/batch.ts";
 import { buildEndTransactionMarker } from "../../../../lib/protocol/records/control.ts";
 import { buildBatch } from "../../../../lib/protocol/records/record.ts";
@@ -495,4 +495,19 @@ Deno.test("A lost segment that is put back gets its records that were only in th
     const { logs } = await assertRecovers(world);
     assert.deepEqual(logs[1].lostOffsets, []);
   }
+});
+
+Deno.test("A lost segment keeps its records in the WAL if an earlier leader's empty segment has its offset", async () => {
+  const world = await crashedWorld();
+  const folder = folderOfPartition(1);
+  const { epoch, baseOffset } = (await readPartitionFolder(world.disk, folder)).state.live.at(-1)!;
+  const path = `${folder}/${logFileName(epoch, baseOffset)}`;
+  const intact = await world.disk.readFile(path);
+  await world.setFile(path, null);
+  await world.setFile(`${folder}/${logFileName(epoch - 1, baseOffset)}`, new Uint8Array(0));
+  const successor = await world.node(0).lead();
+  await successor.wal.sweep(world.areNeeded);
+  await successor.stop();
+  await world.setFile(path, intact);
+  await assertRecovers(world);
 });
