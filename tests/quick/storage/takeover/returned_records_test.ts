@@ -238,3 +238,34 @@ for (const [ending, end] of Object.entries(endings)) {
     }
   });
 }
+
+storageTest("Aborted records that were given up stay aborted if they are put back into an open log", async (bench) => {
+  const first = await bench.takeOver(1);
+  await produce(first, batchOf(1, { producerId: 7, producerEpoch: 0, baseSequence: 0, isTransactional: true }));
+  await produce(first, endMarker(7, "abort"));
+  await produce(first, batchOf(20));
+  await first.roll();
+  await first.relinquish();
+  const putBack = lose(bench, [0], (path) => writeFileSync(path, readFileSync(path).fill(0, 0, 130)));
+  Deno.removeSync(bench.path(`${segmentStem(1, 0)}.txnindex`));
+  const healing = { backups: () => [], storedExtent: () => assert.fail(), hasFreeSpace: () => Promise.resolve(true) };
+  const damaged = await bench.takeOver(2, {}, { onSuspect() {} });
+  damaged.suspect(0);
+  await damaged.heal({ ...healing, givenUp: [{ firstOffset: 0, endOffset: 2 }] });
+  await damaged.abandon();
+
+  const log = await bench.takeOver(3, {}, { onSuspect() {} });
+  (await read(log, { limit: "lastStableOffset" })).release();
+  putBack();
+  const outcome = await log.read({ offset: 0, maxBytes: 1000, minOneBatch: true, limit: "lastStableOffset" });
+  assert.deepEqual(outcome, { kind: "refused", errorCode: ErrorCode.KAFKA_STORAGE_ERROR });
+  await log.heal(healing);
+  await log.abandon();
+
+  const next = await bench.takeOver(4);
+  const { abortedTransactions, release } = await read(next, { limit: "lastStableOffset" });
+  release();
+  assert.deepEqual(abortedTransactions?.map(({ producerId }) => producerId), [7]);
+  assert.deepEqual([await offsetsOf(next), next.lostOffsets], [numbers(0, 22), []]);
+  await next.relinquish();
+});
