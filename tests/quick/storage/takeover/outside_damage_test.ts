@@ -1,8 +1,20 @@
-/** Damage that leaves a partition's folder plausible: changed digits and removed files. */
+/** Damage that leaves a partition's folder plausible: changed digits, flipped bits and removed files. */
 
 import assert from "node:assert/strict";
 import { logFileName } from "../../../../lib/partition_state.ts";
-import { batchOf, type Bench, failing, offsetsOf, produce, storageTest } from "../support.ts";
+import { HEADER_BYTES } from "../../../../lib/protocol/records/batch.ts";
+import {
+  batchOf,
+  type Bench,
+  damage,
+  endMarker,
+  failing,
+  numbers,
+  offsetsOf,
+  produce,
+  read,
+  storageTest,
+} from "../support.ts";
 
 function change(bench: Bench, name: string, from: string, to: string): void {
   const text = Deno.readTextFileSync(bench.path(name));
@@ -115,4 +127,22 @@ storageTest("A takeover asks for healing if the segment of the checkpoint is los
   const backup = { offsets: () => Promise.resolve({ firstOffset: 0, endOffset: 60 }) };
   await (await bench.takeOver(4, {}, { backup, onSuspect: () => isSuspect = true })).relinquish();
   assert.ok(isSuspect);
+});
+
+storageTest("No flipped bit in a header before the checkpoint hides an abort that follows a crash", async (bench) => {
+  for (const position of numbers(0, HEADER_BYTES)) {
+    bench.clear();
+    const log = await bench.takeOver(1);
+    for (const _ of numbers(0, 2)) await produce(log, batchOf(2));
+    await log.checkpoint();
+    await produce(log, batchOf(1, { producerId: 7, producerEpoch: 0, baseSequence: 0, isTransactional: true }));
+    await produce(log, endMarker(7, "abort"));
+    await log.abandon();
+    damage(bench.path(logFileName(1, 0)), position);
+    const next = await bench.takeOver(2);
+    const { abortedTransactions, release } = await read(next, { offset: 4, limit: "lastStableOffset" });
+    release();
+    assert.deepEqual(abortedTransactions, [{ producerId: 7, firstOffset: 4 }], `byte ${position}`);
+    await next.relinquish();
+  }
 });
