@@ -57,7 +57,7 @@ export async function* batchesOfFile({ disk, note }: LogReadContext, path: strin
     if (isOldFormat(ahead)) throw new ImportError(`${path} has messages in a format from before Kafka 0.11`);
     const { kind } = await findNextValidBatch(file, { position, endPosition, minOffset: 0, endOffset: Infinity });
     if (!mayBeTorn || kind === "batch") throw new ImportError(`${path} is damaged at byte ${position}`);
-    if (kind === "junk") note(`${path} ends in ${endPosition - position} bytes that are not a whole batch.`);
+    if (kind !== "zeros") note(`${path} ends in ${endPosition - position} bytes that are not a whole batch.`);
   } finally {
     await file.close();
   }

@@ -10,7 +10,7 @@ import {
 Deno.test("Log recovery truncates at unsynced damage, but never at synced damage that has data after it", () => {
   const answers: Record<Repair, number> = { cut: 0, "cut-aside": 0, leave: 0 };
   for (const durable of [true, false]) {
-    for (const behind of ["batch", "zeros", "junk", "nothing"] as const) {
+    for (const behind of ["batch", "nested", "zeros", "junk", "nothing"] as const) {
       for (const isSealed of [true, false]) {
         const damage: Damage = { durable, behind, isSealed };
         const repair = repairOf(damage);
@@ -18,13 +18,13 @@ Deno.test("Log recovery truncates at unsynced damage, but never at synced damage
         const dataBehind = behind === "batch" || isSealed;
         // Data that may have been acknowledged is never cut off; nothing that could be of use is destroyed.
         if (durable && dataBehind) assert.equal(repair, "leave", JSON.stringify(damage));
-        if (repair === "cut") assert.ok(!durable && !dataBehind, JSON.stringify(damage));
+        if (repair === "cut") assert.ok(!durable && !dataBehind && behind !== "nested", JSON.stringify(damage));
         // What was never synced leaves no hole in front of acknowledged records.
         if (!durable) assert.notEqual(repair, "leave", JSON.stringify(damage));
       }
     }
   }
-  assert.deepEqual(answers, { cut: 3, "cut-aside": 8, leave: 5 });
+  assert.deepEqual(answers, { cut: 3, "cut-aside": 11, leave: 6 });
 });
 
 const manifest = { logStartOffset: 0, highWatermark: 1500 };

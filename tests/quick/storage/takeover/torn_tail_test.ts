@@ -39,6 +39,16 @@ storageTest("A takeover saves a torn tail that has valid batches, and then trunc
   await log.relinquish();
 });
 
+storageTest("A takeover saves the valid batches that a corrupt length makes part of a torn batch", async (bench) => {
+  await tornLog(bench);
+  const LENGTH_BYTE = 10;
+  damage(bench.path(SEGMENT), VALID_BYTES + LENGTH_BYTE);
+  const tail = readFileSync(bench.path(SEGMENT)).subarray(VALID_BYTES);
+  const log = await bench.takeOver(2);
+  assert.deepEqual([await offsetsOf(log), savedTails(bench)], [[0, 1, 2], [tail]]);
+  await log.relinquish();
+});
+
 storageTest("A crash at any call of a takeover loses neither a record nor the torn tail's bytes", async (bench) => {
   for (let call = 0, hasCrashed = true; hasCrashed; call++) {
     const tail = await tornLog(bench);

@@ -26,7 +26,7 @@ Deno.test("No loss, and no attempt to repair it, makes things worse", async () =
 Deno.test("Schedules that once broke a rule keep all of them", async () => {
   const seeds = [
     ...[205594, 206018, 410370, 416728, 418626, 419228, 7001358],
-    ...[7010650, 7134016, 7134476, 7211254, 7312836, 7314549, 7403758, 9018457, 9026159, 11012848],
+    ...[7010650, 7134016, 7134476, 7211254, 7312836, 7314549, 7403758, 9018457, 9026159, 11012848, 13004062],
   ];
   for (const seed of seeds) await runSchedule(seed);
 });
