@@ -156,7 +156,7 @@ class Schedule {
   #wentWithOldestSegments(sent: Sent): boolean {
     const { files, model } = this.world;
     const earlier = files.logs().filter(({ baseOffset }) => baseOffset <= sent.offset!);
-    if (model.isGivenUp(sent)) return earlier.length === 0;
+    if (model.isGivenUp(sent)) return earlier.every(({ name }) => files.get(name)!.bytes.length === 0);
     return sent.isForgettable && model.givenUp.length > 0 && earlier.every(({ epoch }) => epoch > sent.leaderEpoch);
   }
 
