@@ -104,7 +104,7 @@ storageTest(
   },
 );
 
-storageTest("A read of a compacted log returns an empty batch only at the log end", async (bench) => {
+storageTest("A read of a compacted log returns no empty batch, and a record at the log end", async (bench) => {
   const log = await bench.takeOver(1, { ...compacting, maxCompactionLagMs: 60_000 });
   await put(log, ..."aaaaaaaaa"); // each pair a segment, of which the last batch leaves its header
   await clean(log);
@@ -115,11 +115,40 @@ storageTest("A read of a compacted log returns an empty batch only at the log en
   await produce(log, buildBatch({ records: [{ value: "no key", timestamp: 1_000 }] }));
   bench.clock.nowMs = 61_001;
   await clean(log); // the active segment is overdue
-  assert.deepEqual(await offsetsOf(log), [10]);
+  assert.deepEqual(await offsetsOf(log), [10, 11]);
   const { bytes } = await read(log, { offset: 11 });
-  assert.deepEqual([recordsCount(bytes), lastOffset(bytes), log.logEndOffset], [0, 11, 12]);
+  assert.deepEqual([recordsCount(bytes), lastOffset(bytes), log.logEndOffset], [1, 11, 12]);
   await log.relinquish();
 });
+
+for (const isOneBatch of [false, true]) {
+  storageTest(
+    `A tombstone at the last offset, ${isOneBatch ? "in a shared" : "in its own"} batch, stays until a record follows`,
+    async (bench) => {
+      const config = { ...compacting, deleteRetentionMs: 1_000 };
+      const former = await bench.takeOver(1, config);
+      const records = [{ key: "a", value: null }, { key: "b", value }, { key: "c", value }, { key: "c", value: null }];
+      for (const batch of isOneBatch ? [records] : records.map((record) => [record])) {
+        await produce(former, buildBatch({ records: batch, timestamp: 1_000 }));
+      }
+      await former.relinquish();
+      const log = await bench.takeOver(2, config);
+      const cleanTwice = async () => {
+        await clean(log);
+        bench.clock.advance(1_000);
+        await clean(log);
+        bench.clock.advance(1_000);
+      };
+      await cleanTwice();
+      assert.deepEqual(await offsetsOf(log), [1, 3]);
+      assert.equal((await log.cleanable()).isDue, false);
+      await put(log, "d");
+      await cleanTwice();
+      assert.deepEqual(await offsetsOf(log), [1, 4]);
+      await log.relinquish();
+    },
+  );
+}
 
 storageTest("Nothing at or past the last stable offset is compacted", async (bench) => {
   const log = await bench.takeOver(1, compacting);
