@@ -24,6 +24,7 @@ import {
   recordsCount,
   sizeInBytes,
 } from "../../protocol/records/batch.ts";
+import type { ReadLimit } from "../../storage/log/log_reader.ts";
 import { PartitionLog } from "../../storage/partition_log.ts";
 import type { AbortedRange } from "../../storage/segment/aborted_transactions.ts";
 import type { Partition } from "../partitions/partition.ts";
@@ -84,6 +85,8 @@ const TYPE_NAMES = Object.keys(AcknowledgeType) as (keyof typeof AcknowledgeType
 export const SHARE_PARTITION_BYTES = 2048;
 const RUN_BYTES = 256;
 const MIN_READ_BYTES = 16 * 1024;
+/** A longer backlog is not read to find the lag: its markers hardly matter, and they do not all fit into one read. */
+const MAX_INSPECTED_OFFSETS = 200;
 const REMOTE_WAIT_MS = 500;
 /** The time between two checks for idleness. */
 const IDLE_MS = 10_000;
@@ -157,20 +160,21 @@ export class SharePartition {
   }
 
   /** Returns the start offset, the lag (KIP-1226), and what part of the lag is not available. */
-  status() {
+  async status() {
     const { window, context: { log } } = this;
     this.#changed();
     const locks = new Map<string, number>();
     for (const { memberId, first, end } of window.runs) {
       if (memberId !== "") locks.set(memberId, (locks.get(memberId) ?? 0) + end - first);
     }
-    return {
+    const status = {
       startOffset: window.startOffset,
       lag: Math.max(0, log.highWatermark - window.startOffset - window.count("done")),
       locks: Array.from(locks, ([memberId, count]) => ({ memberId, count })),
       delayed: window.count("delayed"),
       deadLetters: window.count("rejected") + window.count("exhausted"),
     };
+    return { ...status, lag: status.lag - await this.#unseenHoles() };
   }
 
   /** Returns for how many ms a member has held its oldest lock; Infinity if it holds none. */
@@ -242,7 +246,7 @@ export class SharePartition {
       offset,
       maxBytes: Math.min(request.maxBytes, Math.max(bytes, MIN_READ_BYTES)),
       minOneBatch: request.isFirst,
-      limit: this.#rules().readsCommitted ? "lastStableOffset" : "highWatermark",
+      limit: this.#readLimit(),
       remoteWaitMs: isRemote ? REMOTE_WAIT_MS : undefined,
     });
     // Retention has overtaken the read. The next one follows the log's start.
@@ -269,6 +273,30 @@ export class SharePartition {
     return { runs, records, isNearDeliveryLimit: hasFailed, release: read.release };
   }
 
+  /**
+   * Counts the offsets after the window that will never be delivered, such as markers, as far as one small read shows.
+   * A fetch skips them, but a group whose members have left would keep them as lag for ever.
+   */
+  async #unseenHoles(): Promise<number> {
+    const { window: { endOffset: offset }, context: { log } } = this;
+    const limit = this.#limit();
+    if (offset >= limit || limit - offset > MAX_INSPECTED_OFFSETS || log.isRemoteAt(offset)) return 0;
+    let holes = 0;
+    // A read ends with its segment, and a marker often follows its records in the next one.
+    for (let first = offset, maxBytes = MIN_READ_BYTES; first < limit;) {
+      const read = await log.read({ offset: first, maxBytes, minOneBatch: false, limit: this.#readLimit() });
+      if (read.kind === "refused") break;
+      const { end, batches } = stretchOf(first, read.bytes, read.abortedTransactions);
+      maxBytes -= read.bytes.length;
+      read.release();
+      if (end === first) break;
+      const countOf = (span: OffsetSpan) => Math.max(0, Math.min(span.end, limit) - Math.max(span.first, first));
+      holes += batches.reduce((left, batch) => left - countOf(batch), countOf({ first, end }));
+      first = end;
+    }
+    return holes;
+  }
+
   /** Returns the offsets to read next; null if there are none. */
   #ready(maxRecords: number): OffsetSpan | null {
     const wanted = this.window.wanted(maxRecords, this.#rules());
@@ -277,8 +305,12 @@ export class SharePartition {
     return wanted.first === this.#emptyRange?.first && limit === this.#emptyRange.end ? null : wanted;
   }
 
+  #readLimit(): ReadLimit {
+    return this.#rules().readsCommitted ? "lastStableOffset" : "highWatermark";
+  }
+
   #limit(): number {
-    return this.#rules().readsCommitted ? this.context.log.lastStableOffset : this.context.log.highWatermark;
+    return this.context.log[this.#readLimit()];
   }
 
   #offsetBytes(): number {
@@ -352,7 +384,10 @@ export class SharePartition {
   }
 }
 
-/** Lists the batches of a read from `first`, without those of aborted transactions. As in Kafka, markers stay. */
+/**
+ * Lists the batches of a read from `first`, without markers and the records of aborted transactions. Kafka locks markers
+ * too, but librdkafka does not acknowledge one that arrives alone, which would then use up its deliveries.
+ */
 function stretchOf(first: number, bytes: Uint8Array, aborted: readonly AbortedRange[]): FetchedRange {
   const coming = aborted.toSorted((a, b) => b.firstOffset - a.firstOffset);
   const aborting = new Set<number>();
@@ -361,9 +396,9 @@ function stretchOf(first: number, bytes: Uint8Array, aborted: readonly AbortedRa
   for (let at = 0; at < bytes.length; at += sizeInBytes(bytes, at)) {
     end = nextOffset(bytes, at);
     while (coming.length > 0 && coming.at(-1)!.firstOffset < end) aborting.add(coming.pop()!.producerId);
-    if (isControl(bytes, at)) aborting.delete(producerId(bytes, at));
     const isAborted = isTransactional(bytes, at) && aborting.has(producerId(bytes, at));
-    if (!isAborted && recordsCount(bytes, at) > 0) batches.push({ first: baseOffset(bytes, at), end });
+    if (isControl(bytes, at)) aborting.delete(producerId(bytes, at));
+    else if (!isAborted && recordsCount(bytes, at) > 0) batches.push({ first: baseOffset(bytes, at), end });
   }
   return { first, end, batches };
 }

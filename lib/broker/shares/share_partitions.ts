@@ -113,7 +113,7 @@ export class SharePartitions {
           });
         });
       }
-      const status = this.#withState(home, groupId, (share) => share.status());
+      const status = await this.#withState(home, groupId, (share) => share.status());
       return { ...noShareStatus(ErrorCode.NONE), ...status && { ...status, leaderEpoch: home.log.leaderEpoch } };
     };
     return await mapLimited(

@@ -60,7 +60,7 @@ export interface AcquireRequest {
   readonly batchSize: number;
 }
 
-/** A range of the log, and its batches that may be delivered. Its other offsets are compacted away or aborted. */
+/** A range of the log, and its batches that may be delivered. Its other offsets are markers, aborted or gone. */
 export interface FetchedRange extends OffsetSpan {
   readonly batches: readonly OffsetSpan[];
 }

@@ -227,7 +227,7 @@ shareTest("Invalid ShareAcknowledge and ShareFetch requests fail and change no s
   assert.equal(await a.acknowledge([0, 4, "accept"]), 0);
 });
 
-shareTest("With read_committed, ShareFetch stops at open transactions and skips aborted ones but for their markers", {
+shareTest("With read_committed, ShareFetch stops at open transactions and skips aborted ones and markers", {
   "share.isolation.level": "read_committed",
 }, async (world) => {
   const a = world.member();
@@ -241,9 +241,31 @@ shareTest("With read_committed, ShareFetch stops at open transactions and skips 
     await world.pass(0);
     return await a.take();
   };
-  assert.deepEqual([await transact(false), await transact(true)], ["2-3#1", "4-7#1"]);
-  await a.acknowledge([2, 3, "accept", "gap"], [4, 7, "accept", "accept", "accept", "gap"]);
+  assert.deepEqual([await transact(false), await transact(true)], ["2-2#1", "4-6#1"]);
+  await a.acknowledge([2, 2, "accept"], [4, 6, "accept"]);
   assert.deepEqual(await world.queue.position(), [8, 0]);
+});
+
+shareTest("A marker that arrives alone is not locked, and becomes neither lag nor a dead letter", DEAD_LETTERS, async (
+  world,
+) => {
+  const a = world.member();
+  const producer = new TransactionalClient(world.server, "x", 2);
+  await producer.init();
+  for (const offset of [0, 2]) {
+    assert.equal(await producer.produce("t", 0, ["job"]), 0);
+    assert.equal(await a.take(), `${offset}-${offset}#1`);
+    await a.acknowledge([offset, offset, "accept"]);
+    await producer.end(true);
+    await world.pass(0);
+    assert.deepEqual(await world.queue.position(), [offset + 1, 0], "before any member has fetched the marker");
+    for (let round = 0; round < 6; round++) {
+      assert.equal(await a.take(), "");
+      await world.pass(31_000);
+    }
+    assert.deepEqual(await world.queue.position(), [offset + 2, 0]);
+  }
+  assert.deepEqual(await world.letters(), []);
 });
 
 shareTest("A share group's first start offset follows share.auto.offset.reset, durably", {}, async (world) => {
