@@ -140,6 +140,8 @@ export class KubeError extends Error {
 export interface KubeApi {
   /** The namespace used for namespaced resources. */
   readonly namespace: string;
+  /** Returns a client whose requests, also those in flight, fail once `signal` aborts. A watch has its own signal. */
+  until(signal: AbortSignal): KubeApi;
   /** Returns the object, or null if it does not exist. */
   get(kind: ResourceKind, name: string): Promise<KubeObject | null>;
   list(kind: ResourceKind, options?: ListOptions): Promise<KubeList>;

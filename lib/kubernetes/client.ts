@@ -18,16 +18,19 @@ import {
   type WatchOptions,
 } from "./api.ts";
 import type { ApiServer, ApiServerOptions } from "./api_server.ts";
-import { dryRunResult, errorOf, eventOf, listOf, objectOf, parseResponsePart } from "./responses.ts";
+import { dryRunResult, errorOf, eventOf, malformed, objectOf, pageOf, parseResponsePart } from "./responses.ts";
 
 export interface KubeClientOptions extends ApiServerOptions {
-  /** The request timeout. */
+  /** The timeout of each request, or page of a list. */
   readonly timeoutMs?: number;
 }
 
 /** Maximum size of a response or watch event. */
 const MAX_ANSWER_BYTES = 64 << 20;
-const DEFAULT_TIMEOUT_MS = 10_000;
+/** The API server's own limit. A list may take 30 s, and so may each admission webhook. */
+const DEFAULT_TIMEOUT_MS = 60_000;
+/** Objects in one page of a list, as with `kubectl`. */
+const PAGE_SIZE = 500;
 /** The API server ends a watch after this time. Until then it may send nothing, not even a bookmark. */
 const WATCH_TIMEOUT_S = 120;
 /** A watch that is silent for longer than the API server would let it run has lost its connection. */
@@ -40,9 +43,9 @@ const WATCH_SILENCE_MS = WATCH_TIMEOUT_S * 1000 + 30_000;
  */
 export async function connectToKubernetes(
   options: KubeClientOptions = {},
-): Promise<KubeApi & Pick<KubeClient, "certificateStores">> {
+): Promise<KubeApi & Pick<KubeClient, "certificateStores" | "withTimeout">> {
   const { findApiServer } = await loadLibrary();
-  return new KubeClient(findApiServer(options), options.timeoutMs ?? DEFAULT_TIMEOUT_MS);
+  return new KubeClient(new Connections(findApiServer(options)), options.timeoutMs ?? DEFAULT_TIMEOUT_MS);
 }
 
 /** Imports `api_server.ts`, suppressing a deprecation warning from a transitive dependency. */
@@ -64,8 +67,8 @@ interface Call {
   readonly contentType?: string;
 }
 
-/** Implements {@link KubeApi} with `fetch`. */
-class KubeClient implements KubeApi {
+/** The connections to an API server, which its clients share. */
+class Connections {
   #http: Deno.HttpClient | null = null;
   /** The certificates with which `#http` was made. */
   #certificates: { readonly ca: unknown; readonly cert: unknown } | null = null;
@@ -74,10 +77,58 @@ class KubeClient implements KubeApi {
     { source: "the Kubernetes client", use: "presented", pem: () => pem(this.#certificates?.cert ?? "") },
   ];
 
-  constructor(private readonly server: ApiServer, private readonly timeoutMs: number) {}
+  constructor(readonly server: ApiServer) {}
+
+  /** Sends a request. Resolves when the response headers arrive. */
+  async send({ method, path, query, body, contentType }: Call, signal: AbortSignal): Promise<Response> {
+    const url = new URL(`${this.server.url.replace(/\/$/, "")}${path}`);
+    for (const [name, value] of Object.entries(query ?? {})) if (value !== undefined) url.searchParams.set(name, value);
+    const { ca, cert, key, headers } = await this.server.signed();
+    this.#certificates ??= { ca, cert };
+    this.#http ??= Deno.createHttpClient({
+      // With HTTP/2, all requests would keep using a connection that has gone silent, until TCP gives up.
+      http2: false,
+      caCerts: ca === undefined ? [] : [pem(ca)],
+      ...(cert === undefined || key === undefined ? {} : { cert: pem(cert), key: pem(key) }),
+    });
+    return await fetch(url, {
+      method,
+      headers: {
+        ...headers as Record<string, string>,
+        accept: "application/json",
+        ...(body === undefined ? {} : { "content-type": contentType ?? "application/json" }),
+      },
+      body: body === undefined ? undefined : exactJson(body),
+      signal,
+      redirect: "error",
+      client: this.#http,
+    });
+  }
+}
+
+/** Implements {@link KubeApi} with `fetch`. */
+class KubeClient implements KubeApi {
+  constructor(
+    private readonly connections: Connections,
+    private readonly timeoutMs: number,
+    private readonly signals: readonly AbortSignal[] = [],
+  ) {}
+
+  get certificateStores(): readonly CertificateStore[] {
+    return this.connections.certificateStores;
+  }
+
+  /** Returns a client with another timeout. */
+  withTimeout(timeoutMs: number): KubeApi {
+    return new KubeClient(this.connections, timeoutMs, this.signals);
+  }
+
+  until(signal: AbortSignal): KubeApi {
+    return new KubeClient(this.connections, this.timeoutMs, [...this.signals, signal]);
+  }
 
   get namespace(): string {
-    return this.server.namespace;
+    return this.connections.server.namespace;
   }
 
   async get(kind: ResourceKind, name: string): Promise<KubeObject | null> {
@@ -90,8 +141,17 @@ class KubeClient implements KubeApi {
   }
 
   async list(kind: ResourceKind, { labelSelector, fieldSelector }: ListOptions = {}): Promise<KubeList> {
-    const call = { method: "GET", path: this.#path(kind), query: { labelSelector, fieldSelector } };
-    return listOf(kind, await this.#ask(call));
+    const items: KubeObject[] = [];
+    let next: string | undefined;
+    while (true) {
+      const query = { labelSelector, fieldSelector, limit: String(PAGE_SIZE), continue: next };
+      const page = pageOf(kind, await this.#ask({ method: "GET", path: this.#path(kind), query }));
+      for (const item of page.items) items.push(item);
+      // All pages show the same version. If that expires meanwhile, the next page fails with 410.
+      if (page.next === undefined) return { items, resourceVersion: page.resourceVersion };
+      if (page.next === next) throw malformed("a page of a list refers to itself");
+      next = page.next;
+    }
   }
 
   async create(kind: ResourceKind, object: KubeObject): Promise<KubeObject> {
@@ -146,7 +206,7 @@ class KubeClient implements KubeApi {
     signal?.addEventListener("abort", end, { once: true });
     let silence = setTimeout(end, WATCH_SILENCE_MS);
     try {
-      const answer = await this.#send({ method: "GET", path: this.#path(kind), query }, giveUp.signal);
+      const answer = await this.connections.send({ method: "GET", path: this.#path(kind), query }, giveUp.signal);
       if (answer.status !== 200) throw errorOf(answer.status, await textOf(answer));
       options.onOpen?.();
       for await (const line of linesOf(answer)) {
@@ -207,43 +267,17 @@ class KubeClient implements KubeApi {
   }
 
   async #ask(call: Call): Promise<unknown> {
-    const signal = AbortSignal.timeout(this.timeoutMs);
+    const timeout = AbortSignal.timeout(this.timeoutMs);
     try {
-      const answer = await this.#send(call, signal);
+      const answer = await this.connections.send(call, AbortSignal.any([timeout, ...this.signals]));
       const text = await textOf(answer);
       if (!answer.ok) throw errorOf(answer.status, text);
       return parseExactJson(text);
     } catch (error) {
       if (error instanceof KubeError) throw error;
-      const why = signal.aborted ? `no response within ${this.timeoutMs} ms` : messageOf(error);
-      throw new KubeError(0, "NoAnswer", `${this.server.url}: ${why}`, { cause: error });
+      const why = timeout.aborted ? `no response within ${this.timeoutMs} ms` : messageOf(error);
+      throw new KubeError(0, "NoAnswer", `${this.connections.server.url}: ${why}`, { cause: error });
     }
-  }
-
-  /** Sends a request. Resolves when the response headers arrive. */
-  async #send({ method, path, query, body, contentType }: Call, signal: AbortSignal): Promise<Response> {
-    const url = new URL(`${this.server.url.replace(/\/$/, "")}${path}`);
-    for (const [name, value] of Object.entries(query ?? {})) if (value !== undefined) url.searchParams.set(name, value);
-    const { ca, cert, key, headers } = await this.server.signed();
-    this.#certificates ??= { ca, cert };
-    this.#http ??= Deno.createHttpClient({
-      // With HTTP/2, all requests would keep using a connection that has gone silent, until TCP gives up.
-      http2: false,
-      caCerts: ca === undefined ? [] : [pem(ca)],
-      ...(cert === undefined || key === undefined ? {} : { cert: pem(cert), key: pem(key) }),
-    });
-    return await fetch(url, {
-      method,
-      headers: {
-        ...headers as Record<string, string>,
-        accept: "application/json",
-        ...(body === undefined ? {} : { "content-type": contentType ?? "application/json" }),
-      },
-      body: body === undefined ? undefined : exactJson(body),
-      signal,
-      redirect: "error",
-      client: this.#http,
-    });
   }
 }
 

@@ -25,7 +25,7 @@ const object = z.looseObject({
   spec: z.looseObject({}).optional(),
   status: z.looseObject({ conditions: z.array(z.looseObject({ type: z.string() })).optional() }).optional(),
 });
-const list = z.object({ metadata: versioned, items: z.array(object) });
+const list = z.object({ metadata: versioned.extend({ continue: z.string().optional() }), items: z.array(object) });
 const failure = z.object({ code: z.int().optional(), reason: z.string().optional(), message: z.string().optional() });
 const event = z.discriminatedUnion("type", [
   z.object({ type: z.enum(["ADDED", "MODIFIED", "DELETED"]), object }),
@@ -61,10 +61,10 @@ export function objectOf(kind: ResourceKind, name: string, json: unknown): KubeO
   return typed(kind, found);
 }
 
-/** Parses a list. @throws {KubeError} */
-export function listOf(kind: ResourceKind, json: unknown): KubeList {
-  const { items, metadata: { resourceVersion } } = parseResponsePart(list, json);
-  return { items: items.map((item) => typed(kind, item)), resourceVersion };
+/** Parses a page of a list. `next` is the token for the next page, unless this is the last. @throws {KubeError} */
+export function pageOf(kind: ResourceKind, json: unknown): KubeList & { readonly next: string | undefined } {
+  const { items, metadata: { resourceVersion, continue: next } } = parseResponsePart(list, json);
+  return { items: items.map((item) => typed(kind, item)), resourceVersion, next: next || undefined };
 }
 
 /** Parses a watch event. @throws {KubeError} also for an event that reports an error */

@@ -49,6 +49,9 @@ export class FakeKube {
     const accept = (kind: ResourceKind) => this.#asked("dry run", kind, () => {});
     return {
       namespace,
+      until() {
+        return this;
+      },
       get: (kind, name) => this.#asked("get", kind, () => this.#objects.get(keyOf(kind, namespace, name)) ?? null),
       list: (kind, options = {}) => this.#asked("list", kind, () => this.#list(kind, namespace, options)),
       create: (kind, object) => this.#asked("create", kind, () => this.#create(kind, namespace, object)),
