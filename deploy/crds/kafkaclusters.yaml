@@ -225,6 +225,9 @@ spec:
                             type: string
                             enum: [scram-sha-256, scram-sha-512, tls, oauth]
                             description: oauth needs the settings sasl.oauthbearer.* in config.
+                      allowAnonymous:
+                        type: boolean
+                        description: Permits an external listener without authentication, which admits whoever reaches it.
                       configuration:
                         type: object
                         description: Details of TLS.
@@ -284,6 +287,8 @@ spec:
                         message: "nodePort is needed by, and only by, nodeport listeners"
                       - rule: "has(self.tls) && self.tls || !has(self.configuration) && (!has(self.authentication) || self.authentication.type != 'tls')"
                         message: "certificates need tls: true"
+                      - rule: "self.type == 'internal' || has(self.authentication) || has(self.allowAnonymous) && self.allowAnonymous"
+                        message: "an external listener needs authentication, or allowAnonymous: true to admit whoever reaches it"
                 authorization:
                   type: object
                   description: Enforces ACLs. Without it, every client may do everything.

@@ -375,7 +375,12 @@ async function scaleOutside({ kube }: World): Promise<void> {
     await change(kube, { logLevel: "info" });
     assert.notEqual(await kube.api.get(services, service(index)), null);
   };
-  const listeners = [{ name: "plain", port: 9092 }, { name: "outside", port: 9094, type: "loadbalancer" }];
+  const listeners = [{ name: "plain", port: 9092 }, {
+    name: "outside",
+    port: 9094,
+    type: "loadbalancer",
+    allowAnonymous: true,
+  }];
   await podsAre(3);
   await change(kube, { replicas: 3, listeners });
   await patchObject(kube, `svc/${service("bootstrap")}`, {

@@ -19,7 +19,8 @@ secure: false
 # Secret of the namespace. If null: "*" if one of listeners has authentication by password or certificate, or else none.
 userSecrets: null
 
-# Listeners, as in a KafkaCluster. By default there is one internal listener on port 9092.
+# Listeners, as in a KafkaCluster. By default there is one internal listener on port 9092. An external one needs
+# authentication, or allowAnonymous: true.
 #   - { name: plain, port: 9092 }
 #   - { name: outside, port: 9094, type: loadbalancer, tls: true, authentication: { type: scram-sha-512 } }
 listeners: []

@@ -46,6 +46,11 @@ spec:
           protocol: UDP
         - port: 53
           protocol: TCP
+        # OpenShift's DNS pods. Policies see the port after a Service has translated it.
+        - port: 5353
+          protocol: UDP
+        - port: 5353
+          protocol: TCP
 ---
 # Controllers: nobody calls them; they call the brokers, and the API server, whose address differs between clusters.
 apiVersion: networking.k8s.io/v1
@@ -79,4 +84,9 @@ spec:
         - port: 53
           protocol: UDP
         - port: 53
+          protocol: TCP
+        # OpenShift's DNS pods. Policies see the port after a Service has translated it.
+        - port: 5353
+          protocol: UDP
+        - port: 5353
           protocol: TCP

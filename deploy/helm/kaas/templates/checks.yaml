@@ -88,6 +88,8 @@
       {{- fail (printf "listeners: %s: advertisedHost and bootstrap are for external listeners" .name) }}
     {{- else if and (not .tls) (or (hasKey . "configuration") (eq (dig "authentication" "type" "" .) "tls")) }}
       {{- fail (printf "listeners: %s: certificates need tls: true" .name) }}
+    {{- else if not (or (eq $type "internal") .authentication .allowAnonymous) }}
+      {{- fail (printf "listeners: %s: an external listener needs authentication, or allowAnonymous: true to admit whoever reaches it" .name) }}
     {{- end }}
   {{- end }}
   {{- $ports := list }}

@@ -93,6 +93,11 @@ spec:
           protocol: UDP
         - port: 53
           protocol: TCP
+        # OpenShift's DNS pods. Policies see the port after a Service has translated it.
+        - port: 5353
+          protocol: UDP
+        - port: 5353
+          protocol: TCP
 {{- if (.Values.standby).enabled }}
 ---
 # The standby: nobody calls it, and it calls only the object store. The other policies stay for the pods that are still stopping.
@@ -122,6 +127,11 @@ spec:
     - port: 53
       protocol: UDP
     - port: 53
+      protocol: TCP
+    # OpenShift's DNS pods. Policies see the port after a Service has translated it.
+    - port: 5353
+      protocol: UDP
+    - port: 5353
       protocol: TCP
     {{- if (.Values.backup).url }}
     {{- range .Values.networkPolicy.backupPorts }}
