@@ -16,7 +16,7 @@ COPY deploy/testcontainers /usr/share/kaas
 RUN sh /usr/share/kaas/install
 CMD ["/etc/kafka/docker/run"]
 
-FROM gcr.io/distroless/cc-debian12:nonroot
+FROM gcr.io/distroless/cc-debian13:nonroot
 COPY --from=build /build/kaas /usr/local/bin/kaas
 COPY --from=build /build/dist/NOTICES.txt /usr/share/doc/kaas/NOTICES.txt
 # The data folder belongs to the image's own user, so that a new volume mounted there does too.

@@ -17,12 +17,12 @@ jobs:
       image: node:24-bookworm
       options: --privileged --init --tmpfs /dev/shm:exec,size=8g
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with: { fetch-depth: 0 }
       - run: git config --global --add safe.directory "$PWD"
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-go@v6
         with: { go-version: stable, cache: false }
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with: { init-shell: none }
       - run: .ci/run ${{ inputs.task }}
         env:

@@ -143,6 +143,7 @@ async function runsUnit(podman: Podman): Promise<void> {
   await podman.until("podman exec machine systemctl is-system-running", /^(running|degraded)$/m);
   const guide = commandsIn(readSource("docs/guides/install-on-servers.md"));
   await run(guide.filter((command) => command !== "deno task compile").join("\n"));
+  assert.equal(await run("stat -c %a /etc/kaas/environment"), "600");
   await run("kaas topics create orders; echo one | kaas produce orders");
   assert.match(await run("cat /proc/$(systemctl show --value -p MainPID kaas)/mountinfo"), / \/ \/ ro,/);
 
