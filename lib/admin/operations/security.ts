@@ -1,5 +1,6 @@
 /** Turns the security settings of a Kafka client, under Kafka's names, into what a connection needs. */
 
+import { Buffer } from "node:buffer";
 import { fileURLToPath } from "node:url";
 import type { Connect } from "../../network/client/connection.ts";
 import { connectTcp } from "../../network/client/transport.ts";
@@ -83,9 +84,12 @@ async function tokenOf(settings: ClientSettings, jaas: ReadonlyMap<string, strin
   const id = settings["sasl.oauthbearer.client.credentials.client.id"] ?? jaas.get("clientId") ?? "";
   const secret = settings["sasl.oauthbearer.client.credentials.client.secret"] ?? jaas.get("clientSecret") ?? "";
   const scope = settings["sasl.oauthbearer.scope"] ?? jaas.get("scope");
+  // RFC 6749 asks for the encoding, but many issuers do not undo it, so Kafka makes it a choice.
+  const isEncoded = settings["sasl.oauthbearer.header.urlencode"]?.trim().toLowerCase() === "true";
+  const login = [id, secret].map((part) => isEncoded ? encodeURIComponent(part) : part).join(":");
   const response = await fetch(url, {
     method: "POST",
-    headers: { authorization: `Basic ${btoa(`${encodeURIComponent(id)}:${encodeURIComponent(secret)}`)}` },
+    headers: { authorization: `Basic ${Buffer.from(login).toString("base64")}` },
     body: new URLSearchParams({ grant_type: "client_credentials", ...scope && { scope } }),
     signal: AbortSignal.timeout(TOKEN_TIMEOUT_MS),
   });

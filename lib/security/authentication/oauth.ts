@@ -5,7 +5,14 @@
  */
 
 import { fileURLToPath } from "node:url";
-import { createLocalJWKSet, errors, jwtVerify, type JWTVerifyGetKey } from "jose";
+import {
+  createLocalJWKSet,
+  errors,
+  jwtVerify,
+  type JWTVerifyGetKey,
+  type JWTVerifyOptions,
+  type JWTVerifyResult,
+} from "jose";
 import { repeat, type Timer } from "../../base/clock.ts";
 import { errorText } from "../../base/observability/logger.ts";
 import { userPrincipal } from "../../base/principal.ts";
@@ -56,7 +63,7 @@ export class OAuthValidator {
     const audience = security.get("sasl.oauthbearer.expected.audience", MECHANISM);
     const mayBeAny = (claim: "audience" | "issuer") =>
       security.get(`sasl.oauthbearer.allow.unverified.${claim}`, MECHANISM);
-    const { payload } = await jwtVerify(token, this.#keyFor, {
+    const { payload } = await this.#verify(token, {
       issuer: security.get("sasl.oauthbearer.expected.issuer", MECHANISM) || (mayBeAny("issuer") ? undefined : []),
       audience: audience.length === 0 && mayBeAny("audience") ? undefined : [...audience],
       clockTolerance: security.get("sasl.oauthbearer.clock.skew.seconds", MECHANISM),
@@ -73,6 +80,23 @@ export class OAuthValidator {
     const missing = security.get("sasl.oauthbearer.expected.scope", MECHANISM).find((one) => !scopes.includes(one));
     if (missing !== undefined) throw new LoginFailure(`the token lacks the scope ${missing}`, name);
     return { principal: userPrincipal(name), expiresMs: payload.exp! * 1000 };
+  }
+
+  /** Tries each key that fits the token, since a key set may repeat an ID. */
+  async #verify(token: string, options: JWTVerifyOptions): Promise<JWTVerifyResult> {
+    try {
+      return await jwtVerify(token, this.#keyFor, options);
+    } catch (error) {
+      if (!(error instanceof errors.JWKSMultipleMatchingKeys)) throw error;
+      for await (const key of error) {
+        try {
+          return await jwtVerify(token, key, options);
+        } catch (failure) {
+          if (!(failure instanceof errors.JWSSignatureVerificationFailed)) throw failure;
+        }
+      }
+      throw new errors.JWSSignatureVerificationFailed();
+    }
   }
 
   readonly #keyFor: JWTVerifyGetKey = async (header, token) => {

@@ -3,13 +3,12 @@
 import { Buffer } from "node:buffer";
 import { createPrivateKey, createPublicKey, type KeyObject } from "node:crypto";
 import jks from "jks-js";
-// @ts-types="npm:@types/node-forge@1.3.14"
-import forge from "node-forge";
 import { MIN_RSA_BITS } from "../../network/key_proof.ts";
 import { REISSUE_ADVICE } from "../../network/tls_support.ts";
 import { Certificate } from "./certificates.ts";
-import { parseDer, pemBlocks, toDer, toPem } from "./der.ts";
+import { parseDer, pemBlocks, toPem } from "./der.ts";
 import type { KeyPair } from "./issuing.ts";
+import { decryptedKey, pkcs12AsPem } from "./pkcs12.ts";
 
 /** A key pair that has been checked. */
 export interface Identity extends KeyPair {
@@ -37,17 +36,8 @@ export function storeAsPem(file: Uint8Array, password: string | null): string {
     );
   }
   if (bytes.includes("-----BEGIN ")) return bytes.toString();
-  const { pki, pkcs12 } = forge;
   try {
-    const bags = pkcs12.pkcs12FromAsn1(parseDer(bytes), password ?? "").safeContents.flatMap((one) => one.safeBags);
-    // The library parses RSA keys and their certificates, and leaves others as they are.
-    return bags.map(({ type, cert, key, asn1 }) =>
-      type === pki.oids.certBag
-        ? toPem("CERTIFICATE", toDer(cert ? pki.certificateToAsn1(cert) : asn1))
-        : key
-        ? pki.privateKeyToPem(key)
-        : toPem("PRIVATE KEY", toDer(asn1))
-    ).join("");
+    return pkcs12AsPem(bytes, password ?? "");
   } catch {
     throw new Error("it is not PEM, PKCS#12 or JKS, or its password is wrong");
   }
@@ -114,9 +104,7 @@ function privateKeyIn(pem: string, password: string | null): KeyObject {
     if (block.text.includes("DEK-Info:")) return createPrivateKey({ key: block.text, passphrase: password ?? "" });
     if (!block.label.startsWith("ENCRYPTED")) return createPrivateKey(toPem(block.label, block.der));
     // The runtime lacks the older encryption schemes, which Java's keys use.
-    return createPrivateKey(
-      toPem("PRIVATE KEY", toDer(forge.pki.decryptPrivateKeyInfo(parseDer(block.der), password ?? ""))),
-    );
+    return createPrivateKey(decryptedKey(parseDer(block.der), password ?? ""));
   } catch {
     throw new Error(
       `ssl.key.password is wrong, or the private key is malformed or of an unsupported type; for the latter, ${REISSUE_ADVICE}`,

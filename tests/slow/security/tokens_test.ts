@@ -128,6 +128,47 @@ securityTest("sasl.oauthbearer.allow.unverified.* skips a claim only if no value
   assert.deepEqual([await accepts({ aud: "x" }), await accepts({ iss: "x" })], [true, false]);
 });
 
+securityTest("A key set may repeat a key ID", async (pki) => {
+  const [first, second, stranger] = await Promise.all(["one", "one", "one"].map(signer));
+  const keys = [first, second].flatMap(({ jwks }) => JSON.parse(jwks).keys);
+  await using broker = await SecuredBroker.start(
+    pki,
+    [SASL],
+    oauthSettings(pki.write("jwks", JSON.stringify({ keys }))),
+  );
+  const accepted = [];
+  for (const token of await Promise.all([first.sign(), second.sign(), stranger.sign(), second.sign({ aud: "x" })])) {
+    accepted.push(await getsIn(broker.connect(SASL), { mechanism: "OAUTHBEARER", token }));
+  }
+  assert.deepEqual(accepted, [true, true, false, false]);
+});
+
+securityTest(
+  "Commands URL-encode an OAuth client's secret only with sasl.oauthbearer.header.urlencode",
+  async (pki) => {
+    const { jwks, sign } = await signer("one");
+    await using broker = await SecuredBroker.start(pki, [SASL], oauthSettings(pki.write("jwks", jwks)));
+    const logins = new Set<string>();
+    await using issuer = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, async ({ headers }) => {
+      logins.add(atob(headers.get("authorization")!.replace("Basic ", "")));
+      return Response.json({ access_token: await sign() });
+    });
+    for (const more of ["", "sasl.oauthbearer.header.urlencode=true"]) {
+      const settings = [
+        `security.protocol=${SASL}`,
+        "sasl.mechanism=OAUTHBEARER",
+        `sasl.oauthbearer.token.endpoint.url=http://127.0.0.1:${issuer.addr.port}`,
+        "sasl.oauthbearer.client.credentials.client.id=svc",
+        "sasl.oauthbearer.client.credentials.client.secret=a+b/c=",
+        more,
+      ];
+      const file = pki.write("client.properties", settings.join("\n"));
+      assert.equal((await broker.admin(`topics list --command-config ${file}`, SASL)).err, "");
+    }
+    assert.deepEqual([...logins], ["svc:a+b/c=", "svc:a%2Bb%2Fc%3D"]);
+  },
+);
+
 Deno.test("The JWKS is reloaded for an unknown key ID at a limited rate, and cached for a while in an outage", async () => {
   const [first, second, stranger] = await Promise.all(["1", "2", "3"].map(signer));
   let published = first.jwks;
