@@ -68,7 +68,8 @@ export function schemasCommand(context: CommandContext, endWith: SetExitCode) {
       subcommand("import", "Copy another registry, with its IDs. A second run adds what is new.")
         .argument(
           "<URL|FILE>",
-          "such as https://USER:PASSWORD@registry.example, or a file written by diverged --export",
+          "such as https://USER@registry.example (password: KAAS_CLIENT_REGISTRY_PASSWORD, or a prompt), or a file " +
+            "written by diverged --export",
         )
         .option("--context <NAME>", "copy into this context, which has IDs of its own")
         .action(async (source, options) => await (await actions()).importRegistry(context, source, options)),

@@ -11,6 +11,7 @@ import { ignoreMissing, type Reference, type RegisteredSchema } from "../../../l
 import type { CommandContext } from "../../command_context.ts";
 import { printable } from "../../terminal.ts";
 import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
+import { askPassword } from "../login.ts";
 
 type Options<Own> = ConnectedOptions & Readonly<Own>;
 type FileOptions = Options<{ subject: string; file: string; type?: string; reference?: Reference[]; normalize?: true }>;
@@ -137,12 +138,13 @@ export async function importRegistry(context: CommandContext, source: string, op
     throw new UsageError(["URL: expected an http or https URL"]);
   }
   const exported = isUrl ? undefined : await readExported(context, source);
+  const url = isUrl ? await withPassword(context, source) : source;
   const copied = await withCluster(
     context,
     options,
     (client) =>
       copyRegistry({
-        from: exported ?? RegistryClient.at(source, client.timeoutMs),
+        from: exported ?? RegistryClient.at(url, client.timeoutMs),
         to: RegistryClient.of(client),
         context: options.context,
       }),
@@ -154,6 +156,15 @@ export async function importRegistry(context: CommandContext, source: string, op
     ({ subjects, versions, notes }) =>
       lines([`Imported ${counted(versions, "version")} of ${counted(subjects, "subject")}.`, ...notes]),
   );
+}
+
+/** Completes a URL that names only a user, so that the password need not be on the command line. */
+async function withPassword({ environment }: CommandContext, source: string): Promise<string> {
+  const url = new URL(source);
+  if (url.username === "" || url.password !== "") return source;
+  const variable = "KAAS_CLIENT_REGISTRY_PASSWORD";
+  url.password = encodeURIComponent(environment[variable] ?? await askPassword(`Password for ${url.host}`, variable));
+  return url.href;
 }
 
 /** Reads the schemas from the first line of an export. Stops there, since many records may follow. */

@@ -5,6 +5,7 @@
  *
  * Invariants:
  * - One event is one line, whatever its fields contain.
+ * - No field shows the secret in a URL.
  * - Logging never throws and never stops the broker. A line that cannot be written is dropped, and the next successful
  *   write reports how many were.
  * - A warning or error with the same message and fields is written at most once a minute. From the second time on it
@@ -12,6 +13,7 @@
  */
 
 import type { Clock } from "../clock.ts";
+import { withoutUrlSecrets } from "../url_secrets.ts";
 import { RepeatedLines } from "./repeated_lines.ts";
 
 /** Levels from most to least verbose. */
@@ -184,17 +186,17 @@ function lineOf(sink: Sink, level: LogLevel, message: string, fields: LogFields)
 
 /** Makes a value JSON-safe: errors (with their causes), bigints and cyclic objects become strings. */
 function plain(value: unknown): unknown {
-  if (value instanceof Error) return errorText(value);
-  if (typeof value === "bigint") return value.toString();
-  if (typeof value !== "object" || value === null) return value;
+  if (typeof value !== "object" || value === null || value instanceof Error) return plainPart(value);
   try {
-    return JSON.parse(JSON.stringify(value, (_, part) => part instanceof Error ? errorText(part) : bigText(part)));
+    return JSON.parse(JSON.stringify(value, (_, part) => plainPart(part)));
   } catch {
     return String(value);
   }
 }
 
-function bigText(part: unknown): unknown {
+function plainPart(part: unknown): unknown {
+  if (part instanceof Error) return withoutUrlSecrets(errorText(part));
+  if (typeof part === "string") return withoutUrlSecrets(part);
   return typeof part === "bigint" ? part.toString() : part;
 }
 

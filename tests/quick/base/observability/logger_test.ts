@@ -154,3 +154,13 @@ Deno.test("A flood of different warnings makes the logger forget old lines, but 
   assert.deepEqual(countsIn(lines.filter((line) => line.includes('"old"'))), [undefined, 1, undefined]);
   assert.deepEqual(countsIn(lines.filter((line) => line.includes('"lasting"'))), [undefined]);
 });
+
+Deno.test("Neither a log line nor a remembered warning shows the secret in a URL", () => {
+  const url = "https://me:hunter2@host/keys";
+  for (const format of ["text", "json"] as const) {
+    const { lines, logger } = recorder({ format });
+    logger.warn("failed", { url, error: new Error("no", { cause: new Error(url) }), nested: { urls: [url] } });
+    assert.equal(lines[0].split("https://***@host/keys").length, 4);
+    assert.doesNotMatch(JSON.stringify([lines, logger.recentWarnings()]), /hunter2/);
+  }
+});

@@ -1,4 +1,6 @@
 import assert from "node:assert/strict";
+import { nameOfEnvironment } from "../../../../../cli/setting_names.ts";
+import { scopeOf } from "../../../../../lib/config/listener_scope.ts";
 import type { KubeObject } from "../../../../../lib/kubernetes/api.ts";
 import { clusterObjects, surplusServices } from "../../../../../lib/kubernetes/operator/cluster/cluster_objects.ts";
 import { bootstrapAddresses, externalServices } from "../../../../../lib/kubernetes/operator/cluster/listeners.ts";
@@ -201,4 +203,20 @@ Deno.test("Internal Services ask for both address families, and an IPv6 bootstra
     bootstrapAddresses("events", "ns", cluster({ listeners }).spec, [balancer])[1].address,
     "[fd00::7]:9094",
   );
+});
+
+Deno.test("Secret settings reach a broker as variables, and not on its command line", () => {
+  const config = {
+    "delegation.token.secret.key": "hunter2",
+    "listener.name.plain.scram-sha-512.sasl.jaas.config": 'x required user_a="hunter2";',
+    "sasl.oauthbearer.jwks.endpoint.url": "https://me:hunter2@issuer.example/keys",
+    "num.partitions": 3,
+  };
+  const template = { container: { env: [{ name: "KAAS_DELEGATION_TOKEN_SECRET_KEY", value: "overridden" }] } };
+  const set = objectsOf({ config, template }).named("StatefulSet", "events-broker");
+  const [{ args, env }] = set.spec.template.spec.containers;
+  assert.ok(args.includes("--set=num.partitions=3") && !args.join().includes("hunter2"));
+  const given = env.filter(({ name }: { name: string }) => name.startsWith("KAAS_"))
+    .map(({ name, value }: Record<string, string>) => [nameOfEnvironment(name), value]);
+  assert.deepEqual(given, Object.entries(config).slice(0, 3).map(([name, value]) => [scopeOf(name), value]));
 });
