@@ -34,7 +34,8 @@ export async function bundle(folder: string): Promise<string[]> {
 export async function bundleForCompiling(): Promise<(...flags: string[]) => string[]> {
   rmSync("dist", { recursive: true, force: true });
   const included = (await bundle("dist")).map((path) => `--include=${path}`);
-  return (...flags) => ["compile", ...runtimeFlags, ...included, ...flags, "dist/main.js"];
+  // The runtime would load its code cache from the shared temporary folder, where any user can put one first.
+  return (...flags) => ["compile", "--no-code-cache", ...runtimeFlags, ...included, ...flags, "dist/main.js"];
 }
 
 /** Whether the error output of `deno compile` says that Deno's runtime, denort, could not be downloaded. */

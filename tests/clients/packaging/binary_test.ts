@@ -421,3 +421,14 @@ Deno.test("Without Deno's runtime, `deno task compile` fails with one line that 
   assert.equal(code, 1);
   assert.match(Buffer.concat([stdout, stderr]).toString(), /^[^\n]*DENORT_BIN[^\n]*deno task npm"\n$/);
 });
+
+Deno.test(
+  "The executable keeps no code cache in the temporary folder, where others could plant one",
+  options,
+  async () => {
+    using temporary = temporaryFolder();
+    Deno.chmodSync(temporary.path, 0o777);
+    const { code } = await spawnWith({ TMPDIR: temporary.path }, "--version").output();
+    assert.deepEqual([code, [...Deno.readDirSync(temporary.path)]], [0, []]);
+  },
+);
