@@ -29,7 +29,12 @@ export class OtlpSender {
   /** Ends the requests in flight. Later requests fail. */
   close(): void {
     this.#closing.abort();
+    this.#disconnect();
+  }
+
+  #disconnect(): void {
     this.#client?.close();
+    this.#client = null;
   }
 
   #report(error: unknown): void {
@@ -46,13 +51,23 @@ export class OtlpSender {
     if (compresses) headers.set("content-encoding", "gzip");
     const body = await new Response(compresses ? data.stream().pipeThrough(new CompressionStream("gzip")) : data)
       .bytes();
-    const paths = this.#client === null ? [tls.ca, tls.certificate, tls.key] : [];
-    const [ca, cert, key] = await Promise.all(paths.map((path) => path && Deno.readTextFile(path)));
-    this.#closing.signal.throwIfAborted();
-    const client = this.#client ??= Deno.createHttpClient({ caCerts: ca ? [ca] : [], cert, key });
+    if (this.#client === null) {
+      const paths = [tls.ca, tls.certificate, tls.key];
+      const [ca, cert, key] = await Promise.all(paths.map((path) => path && Deno.readTextFile(path)));
+      this.#closing.signal.throwIfAborted();
+      this.#client ??= Deno.createHttpClient({ caCerts: ca ? [ca] : [], cert, key });
+    }
+    const client = this.#client;
     const signal = AbortSignal.any([this.#closing.signal, AbortSignal.timeout(timeoutMs)]);
-    const response = await fetch(url, { method: "POST", headers, body, client, signal });
-    await response.body?.pipeTo(new WritableStream());
+    let response: Response;
+    try {
+      response = await fetch(url, { method: "POST", headers, body, client, signal });
+      await response.body?.pipeTo(new WritableStream());
+    } catch (error) {
+      // With HTTP/2, later requests would keep using a connection that has gone silent, until TCP gives up.
+      if (this.#client === client) this.#disconnect();
+      throw error;
+    }
     if (!response.ok) throw new Error(`HTTP status ${response.status}`);
   }
 }
