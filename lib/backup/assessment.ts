@@ -14,11 +14,18 @@ import { CLUSTER_FOLDER, journalEntries } from "../volume/layout.ts";
 import { Chain } from "./increments/chain.ts";
 import { type FoundTimeline, readHistory } from "./increments/history.ts";
 import { findPoint, type Point, type PointQuery } from "./increments/point.ts";
+import { Inventory } from "./repository/inventory.ts";
 import { type Gap, readTopics } from "./repository/layout.ts";
 import type { SharedProgress } from "./repository/progress.ts";
 import { type Heartbeat, isInLineage, type Lineage, timelineOf } from "./repository/promotions.ts";
 import { type Backup, backupKey, type FoundBackup, type Repository, timeOfBackup } from "./repository/repository.ts";
-import { type Loss, type Verification, type VerificationScope, Verifier } from "./repository/verification.ts";
+import {
+  type Holdings,
+  type Loss,
+  type Verification,
+  type VerificationScope,
+  Verifier,
+} from "./repository/verification.ts";
 
 /** Matches the path of a journal. A restore can do without a journal, but not without users, ACLs or settings. */
 const JOURNAL = new RegExp(`^${CLUSTER_FOLDER}/(${journalEntries().join("|")})(/\\d+)?`);
@@ -80,7 +87,7 @@ export interface Assessment {
 /**
  * Finds the most complete recovery point that matches the query.
  * @param repository must be newly opened, since a cached object would hide that the object store has lost it
- * @throws {StoreError} if the object store is unavailable
+ * @throws {StoreError} for any failure that is no evidence of damage
  */
 export async function assess(
   repository: Repository,
@@ -111,6 +118,7 @@ class Search {
   readonly #expected: AssessmentQuery["expected"];
   readonly #losses = new Map<string, Loss>();
   #listed: Promise<Set<string>> | undefined;
+  readonly #archived = new Set<string>();
 
   constructor(
     private readonly repository: Repository,
@@ -160,8 +168,8 @@ class Search {
         if (topic === undefined) return start;
         const topics = backup && await readTopics(repository, backup).catch(ignoreLost);
         if (!topics) continue;
-        const mayHaveTopic = !start.later || timeMs !== undefined || topics.some(({ name }) => name === topic);
-        const point = mayHaveTopic ? await this.#point(backup, start, { readBytes: 0 }).catch(ignoreLost) : undefined;
+        // Read the incremental backups in any case: the topic may have lived only between two base backups.
+        const point = await this.#point(backup, start, { readBytes: 0 }).catch(ignoreLost);
         const topicId = point?.topics.find(({ name }) => name === topic)?.topicId;
         if (topicId !== undefined) return { ...start, topicId };
         if (timeMs !== undefined) break;
@@ -182,7 +190,7 @@ class Search {
     let vital: Loss | undefined;
     for (const id of start.ids) {
       if (best && (lostAmount(best.lacks) === 0 || !await this.#hasIncrements(id))) break;
-      const verified = await this.#verify(id, start.topicId);
+      const verified = await this.#verify(id, start);
       const lostVital = verified.losses.find(({ paths }) => paths.some(isVital));
       vital ??= lostVital;
       if (lostVital || (best && lostAmount(omissionsOf(verified)) >= lostAmount(best.lacks))) continue;
@@ -196,16 +204,42 @@ class Search {
       `${this.#url}/${vital!.key} is ${vital!.problem}, and no other backup has the topics, settings and users`;
   }
 
-  async #verify(id: string, topicId: string | undefined): Promise<Verification> {
+  async #verify(id: string, { ids, topicId }: Start): Promise<Verification> {
     const { repository, query, progress } = this;
-    const verified = query.verified?.id === id
-      ? query.verified
-      : await new Verifier(repository, { ...query, topicId }, progress).run(
-        id,
-        await (this.#listed ??= repository.objects()),
-      );
+    const verified = query.verified?.id === id ? query.verified : await new Verifier(
+      repository,
+      await this.#holdings(ids.slice(ids.indexOf(id) + 1)),
+      { ...query, topicId },
+      progress,
+    )
+      .run(id);
     for (const loss of verified.losses) if (!this.#losses.has(loss.key)) this.#losses.set(loss.key, loss);
     return verified;
+  }
+
+  /** @param earlierIds the base backups before the one to verify, newest first */
+  async #holdings(earlierIds: readonly string[]): Promise<Holdings> {
+    let finding: Promise<ReadonlySet<string> | undefined> | undefined;
+    return {
+      listed: await (this.#listed ??= this.repository.objects(this.#archived)),
+      archived: this.#archived,
+      hasFallback: async (key) => (await (finding ??= this.#objectsOfOldestFallback(earlierIds)))?.has(key) === false,
+    };
+  }
+
+  /**
+   * Returns the objects of the oldest base backup to which {@link #best} could fall back; undefined if there is none.
+   * The later base backups share these objects, so nothing could stand in for them.
+   */
+  async #objectsOfOldestFallback(earlierIds: readonly string[]): Promise<ReadonlySet<string> | undefined> {
+    let oldest: string | undefined;
+    for (const id of earlierIds) {
+      if (!await this.#hasIncrements(id)) break;
+      oldest = id;
+    }
+    if (oldest === undefined) return undefined;
+    const { extents } = await new Inventory(this.repository, this.progress).addBackups([backupKey(oldest)]);
+    return new Set(extents.map(({ key }) => key));
   }
 
   /** Returns whether the first incremental backup after a base backup has not expired. */

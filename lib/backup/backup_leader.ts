@@ -19,7 +19,7 @@ import { backedUpOffsetsFile } from "../cluster/topics/backed_up_offsets.ts";
 import type { DataFolders } from "../cluster/topics/data_folders.ts";
 import type { FolderTopicStore, TopicIdentity } from "../cluster/topics/topic_store.ts";
 import type { BrokerConfig } from "../config/broker_config.ts";
-import { ignoreLost, StoreError } from "../storage/remote/object_store.ts";
+import { ignoreLastingFailure, ignoreLost, LostObjectError, StoreError } from "../storage/remote/object_store.ts";
 import { DiskError, ignoreDiskError } from "../volume/disk/disk.ts";
 import { makeDurableFolder } from "../volume/disk/durable_folder.ts";
 import { exists } from "../volume/disk/exists.ts";
@@ -251,7 +251,9 @@ export class BackupLeader {
       ...topicFolders,
       ...this.state?.stubs.unreadable ?? [],
     ];
-    const { urls, unreadable } = await this.#withAllFolders(() => stores.auditStubs({ dataFolders, readPaths }));
+    const { urls, unreadable } = await this.#withAllFolders(() =>
+      stores.auditStubs({ dataFolders, readPaths, needsAllStores: true })
+    );
     await this.update(() => ({ stubs: { urls, unreadable } }));
     return unreadable;
   }
@@ -322,7 +324,7 @@ export class BackupLeader {
     const plan = url === null ? emptyPlan() : await this.#withAllFolders(() => stores.planGc(url, basis, progress));
     await noteLost(held, plan.lost);
     if (plan.unreadable) {
-      throw new StoreError(
+      throw new LostObjectError(
         "damaged",
         plan.unreadable,
         "garbage collection deletes nothing while this object is in use",
@@ -503,7 +505,7 @@ export class BackupLeader {
       );
     }
     if (place === undefined || place.url === url) return { backups, previous: newest };
-    return { backups, previous: await stores.backup(place.url, place.key).catch(ignoreDiskError) ?? undefined };
+    return { backups, previous: await stores.backup(place.url, place.key).catch(ignoreLastingFailure) };
   }
 
   /**

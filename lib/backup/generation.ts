@@ -34,8 +34,9 @@ import { CommitBarrier } from "../storage/commit_barrier.ts";
 import type { DetachOptions } from "../storage/image/log_image.ts";
 import { Journal, type JournalEntry } from "../storage/journal/journal.ts";
 import { findJournalFiles } from "../storage/journal/journal_files.ts";
+import { ignoreLastingFailure } from "../storage/remote/object_store.ts";
 import { folderOf } from "../volume/disk/atomic_replace.ts";
-import { type Disk, ignoreDiskError } from "../volume/disk/disk.ts";
+import type { Disk } from "../volume/disk/disk.ts";
 import { unfenced } from "../volume/disk/json_file.ts";
 import { clusterPath } from "../volume/layout.ts";
 import type { Stores } from "./store_work.ts";
@@ -142,7 +143,7 @@ async function nextGeneration(
   const origin = parent.origin ?? clusterId ?? "unknown";
   const urls = [...new Set([store, ...parent.stores])];
   // Ignore listing errors: an earlier cluster's store may be gone, or the credentials may cover only the repository.
-  const listings = await Promise.all(urls.map((url) => stores.names(recordsUrl(url)).catch(ignoreDiskError)));
+  const listings = await Promise.all(urls.map((url) => stores.names(recordsUrl(url)).catch(ignoreLastingFailure)));
   const recorded = listings.flatMap((names) => names ?? []).flatMap((name) => {
     const parts = /^([\w-]+)\.(\d+)\.(\d+)$/.exec(name);
     return parts?.[1] === origin ? { number: Number(parts[2]), firstLeaderEpoch: Number(parts[3]) } : [];

@@ -15,9 +15,8 @@
  */
 
 import type { BrokerConfig } from "../config/broker_config.ts";
-import { StoreError } from "../storage/remote/object_store.ts";
+import { ignoreLastingFailure, StoreError } from "../storage/remote/object_store.ts";
 import { readIfExists } from "../volume/disk/atomic_replace.ts";
-import { ignoreDiskError } from "../volume/disk/disk.ts";
 import { type Fence, FencedError } from "../volume/fence.ts";
 import type { Platform } from "../volume/platform.ts";
 import { Witness } from "../volume/state/witness.ts";
@@ -79,7 +78,7 @@ export class RepositoryOwnership {
     if (bytes === null) return;
     const url = new TextDecoder().decode(bytes);
     logger.error("the backup state is lost; beginning a new repository", { former: url });
-    const { best } = await stores.assess(url, { readBytes: 0 }, new SharedProgress()).catch(ignoreDiskError) ?? {};
+    const { best } = await stores.assess(url, { readBytes: 0 }, new SharedProgress()).catch(ignoreLastingFailure) ?? {};
     await held.save({
       ancestors: [url],
       leftUrl: url,

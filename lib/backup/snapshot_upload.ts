@@ -12,7 +12,7 @@ import { intersection } from "../base/offset_range.ts";
 import type { TopicDefinition } from "../cluster/topics/deleted_topics.ts";
 import { segmentFileName } from "../partition_state.ts";
 import { type BoundedSegment, boundedSegments, type LogImage, offsetsOf } from "../storage/image/log_image.ts";
-import { ignoreLost, isLost, StoreError } from "../storage/remote/object_store.ts";
+import { ignoreLastingFailure, ignoreLost, isLost, StoreError } from "../storage/remote/object_store.ts";
 import { isStubName, stubFile } from "../storage/remote/stub.ts";
 import { type Disk, DiskError, ignoreDiskError } from "../volume/disk/disk.ts";
 import { GoodCopy } from "./good_copy.ts";
@@ -394,6 +394,7 @@ export class SnapshotUpload {
     } catch (error) {
       if (isLost(error)) return undefined;
       if (!(error instanceof StoreError) || previous!.isOwn) throw error;
+      ignoreLastingFailure(error);
       this.#previous = undefined;
     }
   }

@@ -4,7 +4,7 @@
  */
 
 import { Thread } from "../base/async/thread.ts";
-import { StoreError } from "../storage/remote/object_store.ts";
+import { LostObjectError, StoreError } from "../storage/remote/object_store.ts";
 import { requireDescriptors } from "../volume/disk/machine.ts";
 import type { StoreAccess, Stores, StoreWork } from "./store_work.ts";
 
@@ -16,7 +16,15 @@ export interface StoreCall {
 }
 
 /** A `StoreError`, or the text of any other error. */
-export type StoreFailure = Pick<StoreError, "problem" | "path" | "detail"> | string;
+export type StoreFailure = Pick<StoreError | LostObjectError, "problem" | "path" | "detail"> | string;
+
+function errorOf(failure: StoreFailure): Error {
+  if (typeof failure === "string") return new Error(failure);
+  const { problem, path, detail } = failure;
+  return problem === "missing" || problem === "damaged"
+    ? new LostObjectError(problem, path, detail)
+    : new StoreError(problem, path, detail);
+}
 
 /**
  * Returns the stores, and a function that ends the thread and fails all calls from then on.
@@ -27,8 +35,6 @@ export function connectStores(
   machine: ConstructorParameters<typeof StoreWork>[0],
   access: StoreAccess,
 ): { readonly stores: Stores; close(): void } {
-  const errorOf = (failure: StoreFailure) =>
-    typeof failure === "string" ? new Error(failure) : new StoreError(failure.problem, failure.path, failure.detail);
   const thread = module === null
     ? null
     : new Thread<StoreCall, StoreFailure>({ name: "store", module, requireDescriptors, errorOf });

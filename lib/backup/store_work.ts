@@ -10,15 +10,9 @@ import { concatenate } from "../protocol/records/concatenate.ts";
 import type { LogImage } from "../storage/image/log_image.ts";
 import { type Extent, readExtent } from "../storage/remote/extent.ts";
 import { fileStore } from "../storage/remote/file_store.ts";
-import {
-  emptyStore,
-  ignoreLost,
-  type ObjectStore,
-  StoreError,
-  withUnreadableAsDamaged,
-} from "../storage/remote/object_store.ts";
+import { emptyStore, ignoreLost, type ObjectStore, StoreError } from "../storage/remote/object_store.ts";
 import type { Stub } from "../storage/remote/stub.ts";
-import { type Disk, ignoreGone } from "../volume/disk/disk.ts";
+import { type Disk, ignoreDiskError, ignoreGone } from "../volume/disk/disk.ts";
 import { compactJson } from "../volume/disk/json_file.ts";
 import { assess, type Assessment, type AssessmentQuery } from "./assessment.ts";
 import { type GcBasis, type GcPlan, planGc } from "./garbage_collection.ts";
@@ -94,6 +88,8 @@ interface UploadBasis {
 export interface StubSelection {
   readonly dataFolders: readonly string[];
   readonly readPaths: readonly string[];
+  /** Whether to fail if an object store cannot be listed, instead of reporting its stubs as unreadable. */
+  readonly needsAllStores?: boolean;
 }
 
 /** The public methods of {@link StoreWork}, on whichever thread. */
@@ -112,10 +108,6 @@ export class StoreWork {
   readonly #suspects = new Set<string>();
   #lastRoot = "";
 
-  /**
-   * @param recovery set for a restore or a standby. An object whose reads keep failing then counts as damaged, so that
-   *   another copy can be used.
-   */
   constructor(
     private readonly machine: Machine,
     private readonly access: StoreAccess,
@@ -145,13 +137,26 @@ export class StoreWork {
     await mapLimited(extents, READ_BACK_AT_ONCE, read);
   }
 
-  /** Returns the names directly below a URL, or in its `folder`, which ends with a slash. */
-  async names(url: string, folder = ""): Promise<string[]> {
-    return await (await this.#open(url)).store.list(folder);
+  /** Returns the names directly below a URL, or in its `folder`, which ends with a slash; see `ObjectStore.list`. */
+  async names(url: string, folder = "", after = ""): Promise<string[]> {
+    return await (await this.#open(url)).store.list(folder, after);
   }
 
   async ids(url: string): Promise<string[]> {
     return await (await this.#open(url)).ids();
+  }
+
+  /**
+   * Returns whether the object store cannot be reached, or has no backup at all, like a volume that is not mounted.
+   * @throws {StoreError} if it answers with a refusal or with throttling
+   */
+  async isAway(url: string): Promise<boolean> {
+    try {
+      return (await (await this.#store(url)).list("backups/")).length === 0;
+    } catch (error) {
+      if (error instanceof StoreError && error.problem === "unavailable") return true;
+      throw error;
+    }
   }
 
   /** Reads a backup or a pin. */
@@ -221,14 +226,14 @@ export class StoreWork {
     return await readHistory(await this.#open(url));
   }
 
-  /** Like {@link history}, but an object whose reads keep failing counts as damaged, as it does for a promotion. */
+  /** Like {@link history}, but without the objects that cannot be read now. Good only for deciding to stop. */
   async readableHistory(url: string): Promise<History> {
-    return await readHistory(await this.#openForWalk(url, this.recovery ?? {}));
+    return await readHistory(await this.#open(url), ignoreDiskError);
   }
 
   /** See {@link assess}. */
   async assess(url: string, query: AssessmentQuery, { cells }: SharedProgress): Promise<Assessment> {
-    return await assess(await this.#openForWalk(url, this.recovery ?? {}), query, new SharedProgress(cells));
+    return await assess(await this.#openForWalk(url, this.recovery?.mirror), query, new SharedProgress(cells));
   }
 
   /**
@@ -318,10 +323,11 @@ export class StoreWork {
   }
 
   /** See {@link auditStubs}. */
-  async auditStubs({ dataFolders, readPaths }: StubSelection): Promise<StubAudit> {
+  async auditStubs({ dataFolders, readPaths, needsAllStores }: StubSelection): Promise<StubAudit> {
     const paths = new Set(readPaths);
     const isRead = (path: string): boolean => paths.has(path) || (dirname(path) !== path && isRead(dirname(path)));
-    return await auditStubs(await findAllStubs(this.machine.disk, dataFolders), (url) => this.#open(url), isRead);
+    const stubs = await findAllStubs(this.machine.disk, dataFolders);
+    return await auditStubs(stubs, (url) => this.#open(url), isRead, needsAllStores);
   }
 
   /** See {@link planGc}. */
@@ -406,24 +412,19 @@ export class StoreWork {
 
   #open(url: string): Promise<Repository> {
     const { recovery, access: { sizes: { objectsAtOnce } } } = this;
-    const open = async () => new Repository(await this.#view(url, recovery), recovery?.mirror, objectsAtOnce);
+    const open = async () => new Repository(await this.#view(url), recovery?.mirror, objectsAtOnce);
     if (!this.#repositories.has(url)) this.#repositories.set(url, open());
     return this.#repositories.get(url)!;
   }
 
   /** Opens a repository that has cached nothing yet, for reading all trees of a backup. */
-  async #openForWalk(url: string, recovery?: Recovery): Promise<Repository> {
+  async #openForWalk(url: string, mirror?: Mirror): Promise<Repository> {
     const { cacheBytes, objectsAtOnce } = this.access.sizes;
-    return new Repository(
-      withObjectCache(await this.#view(url, recovery), cacheBytes),
-      recovery?.mirror,
-      objectsAtOnce,
-    );
+    return new Repository(withObjectCache(await this.#view(url), cacheBytes), mirror, objectsAtOnce);
   }
 
-  async #view(url: string, recovery: Recovery | undefined): Promise<ObjectStore> {
-    const store = await this.#store(url);
-    return withTrimmedPacks(recovery ? withUnreadableAsDamaged(store) : store);
+  async #view(url: string): Promise<ObjectStore> {
+    return withTrimmedPacks(await this.#store(url));
   }
 
   #store(url: string): Promise<ObjectStore> {

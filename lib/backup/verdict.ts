@@ -8,7 +8,7 @@ import { gapText } from "./repository/layout.ts";
 
 /** How much of the base backup, and how much of its incremental backups, a quick assessment reads. */
 export const SAMPLE_BYTES = 16 << 20;
-/** How much of the segments a restore verifies beyond that sample, before it begins. That takes some seconds. */
+/** How much a restore verifies, beyond that sample, of the segments that have no fallback. That takes some seconds. */
 export const RESTORE_SAMPLE_BYTES = 512 << 20;
 const NAMED_LOSSES = 100;
 
@@ -46,7 +46,7 @@ export function verdictLines({ best, losses }: Pick<Assessment, "best" | "losses
     `Everything up to ${time} can be restored${despite}.`,
     ...isDamaged
       ? [
-        "Restore with --verify: without it, a large restore misses the damage, and does not use the intact copy.",
+        "Restore with --verify: without it, a restore misses damage of tiered records, and does not use the intact copy.",
       ]
       : [],
     ...unreadLines(best.unreadBytes),

@@ -5,10 +5,10 @@
 
 import { mapLimited } from "../base/async/map_limited.ts";
 import { type Extent, readExtent } from "../storage/remote/extent.ts";
-import { ignoreLost } from "../storage/remote/object_store.ts";
+import { ignoreLastingFailure, ignoreLost } from "../storage/remote/object_store.ts";
 import { type Stub, stubFile } from "../storage/remote/stub.ts";
 import { folderOf } from "../volume/disk/atomic_replace.ts";
-import { type Disk, type Entry, ignoreDiskError, ignoreGone, type ReadOnlyDisk } from "../volume/disk/disk.ts";
+import { type Disk, type Entry, ignoreGone, type ReadOnlyDisk } from "../volume/disk/disk.ts";
 import { Fence } from "../volume/fence.ts";
 import { ownEntries } from "../volume/own_entries.ts";
 import type { Repository } from "./repository/repository.ts";
@@ -61,13 +61,14 @@ export async function findStubs(
 
 /**
  * Checks that the object stores list the objects of these stubs. If a store cannot be listed, its stubs count as
- * unreadable, but their objects do not count as missing.
+ * unreadable, but their objects do not count as missing. With `needsAllStores`, that failure is thrown instead.
  * @param isRead whether to read a stub's records too
  */
 export async function auditStubs(
   found: readonly FoundStub[],
   open: (url: string) => Promise<Repository>,
   isRead: (path: string) => boolean,
+  needsAllStores = false,
 ): Promise<StubAudit> {
   const audit: StubAudit = {
     urls: [],
@@ -76,7 +77,7 @@ export async function auditStubs(
   };
   for (const [url, some] of Map.groupBy(found.filter(({ stub }) => stub), ({ stub }) => stub!.url)) {
     const repository = await open(url);
-    const listed = await repository.objects().catch(ignoreDiskError);
+    const listed = await repository.objects().catch(needsAllStores ? undefined : ignoreLastingFailure);
     // Read each extent only once, since snapshots share most of their stubs.
     const reads = new Map<string, Promise<boolean>>();
     const canRead = (extent: Extent) => {

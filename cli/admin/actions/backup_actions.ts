@@ -31,6 +31,7 @@ import { errorText } from "../../../lib/base/observability/logger.ts";
 import type { Progress } from "../../../lib/broker/backup/snapshots/jobs.ts";
 import { commandSizes } from "../../../lib/config/memory_plan.ts";
 import { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
+import { ignoreLost } from "../../../lib/storage/remote/object_store.ts";
 import { DiskError } from "../../../lib/volume/disk/disk.ts";
 import { DamagedFileError } from "../../../lib/volume/disk/json_file.ts";
 import { memoryLimit } from "../../../lib/volume/disk/machine.ts";
@@ -91,7 +92,8 @@ async function storeStatus(context: CommandContext, from: string, options: Optio
   const found = await withStores(context, options, async (stores, progress) => {
     const url = await findBackups(stores, from);
     const assessed = await stores.assess(url, { readBytes: SAMPLE_BYTES }, progress);
-    const read = async (id: string) => await stores.backup(url, backupKey(id)).then(summarySchema.parse, () => []);
+    const read = async (id: string) =>
+      await stores.backup(url, backupKey(id)).then(summarySchema.parse, ignoreLost) ?? [];
     const backups = (await mapLimited(await stores.ids(url), REQUESTS_AT_ONCE, read)).flat();
     return { ...verifiedStore(assessed), cluster: ownerState(assessed.owner.heartbeat, Date.now()), backups };
   });

@@ -1,7 +1,7 @@
 /** Reads the incremental backups that follow a base backup. Each is a *point* to which the cluster can be restored. */
 
 import { crc32c } from "../../protocol/records/crc32c.ts";
-import { ignoreLost, type ObjectStore, StoreError } from "../../storage/remote/object_store.ts";
+import { ignoreLost, LostObjectError, type ObjectStore } from "../../storage/remote/object_store.ts";
 import type { Lineage } from "../repository/promotions.ts";
 import { type Backup, backupKey, Repository } from "../repository/repository.ts";
 import {
@@ -58,10 +58,10 @@ export class Chain {
     for await (const increment of this.#readAhead(last + 1 - first, (at) => this.read(first + at, readsAll))) {
       const url = `${this.repository.store.url}/${incrementKey(increment)}`;
       if (increment.backupId > this.backup.id) {
-        throw new StoreError("missing", `${this.repository.store.url}/${backupKey(increment.backupId)}`);
+        throw new LostObjectError("missing", `${this.repository.store.url}/${backupKey(increment.backupId)}`);
       }
       if (previous && increment.previousId !== previous.id) {
-        throw new StoreError("damaged", url, "it does not continue the previous incremental backup");
+        throw new LostObjectError("damaged", url, "it does not continue the previous incremental backup");
       }
       yield previous = increment;
     }
@@ -76,10 +76,10 @@ export class Chain {
       if (!readsAll && object.length < headLength(object)) object = await store.get(key);
       const url = `${store.url}/${key}`;
       const increment = await Promise.try(decodeIncrement, object).catch(() => {
-        throw new StoreError("damaged", url, "wrong checksum");
+        throw new LostObjectError("damaged", url, "wrong checksum");
       });
       if (increment.origin !== this.backup.chain?.origin || incrementKey(increment) !== key) {
-        throw new StoreError(
+        throw new LostObjectError(
           "damaged",
           url,
           `it is misplaced, and belongs at ${increment.origin}/${incrementKey(increment)}`,
@@ -125,7 +125,7 @@ export class Chain {
 function verifiedPart({ url }: ObjectStore, { key, length, crc }: Part, object: Uint8Array) {
   const bytes = object.subarray(Math.max(0, object.length - length));
   if (bytes.length !== length || crc32c(bytes) !== crc) {
-    throw new StoreError("damaged", `${url}/${key}`, "wrong checksum");
+    throw new LostObjectError("damaged", `${url}/${key}`, "wrong checksum");
   }
   return { key, object, bytes };
 }

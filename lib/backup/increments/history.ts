@@ -33,13 +33,18 @@ export interface History {
   readonly next: number;
 }
 
-/** @throws {StoreError} if the object store is unavailable */
-export async function readHistory(repository: Repository): Promise<History> {
+/** A `catch` handler, which rethrows the failures of reads that must not be passed over. */
+type Skip = (error: unknown) => void;
+
+/** @throws {StoreError} */
+export async function readHistory(repository: Repository, skip: Skip = ignoreLost): Promise<History> {
   const keys = new Set((await repository.list(PROMOTIONS)).map((name) => PROMOTIONS + name));
   const attempts = [...keys].map((key) => parseInt(key.slice(PROMOTIONS.length))).filter(Number.isInteger);
   const numbers = [...new Set([0, ...attempts])];
   const read = <Kind extends "heartbeat" | "done">(number: number, kind: Kind) =>
-    keys.has(promotionKey(number, kind)) ? repository.switchObject(number, kind) : undefined;
+    keys.has(promotionKey(number, kind))
+      ? repository.switchObject(number, kind).catch((error) => void skip(error))
+      : undefined;
   const records = await mapLimited(numbers, REQUESTS_AT_ONCE, async (number) => {
     const heartbeat = await read(number, "heartbeat");
     return { number, heartbeat, decision: heartbeat ? undefined : await read(number, "done") };
@@ -52,7 +57,7 @@ export async function readHistory(repository: Repository): Promise<History> {
     else if (decision?.id !== undefined) timelines.push(timelineBegunBy(decision, timelines.at(-1)!.lineage));
     else if (decision) lastCancelled = number;
   }
-  const unrecorded = await findUnrecorded(repository, timelines.at(-1)!);
+  const unrecorded = await findUnrecorded(repository, timelines.at(-1)!, skip);
   if (unrecorded) timelines.push(unrecorded);
   const last = numbers.at(-1)!;
   const owner = timelines.at(-1)!.number;
@@ -64,14 +69,14 @@ export async function readHistory(repository: Repository): Promise<History> {
  * Finds a timeline after `known` whose heartbeat and decision are lost, by the names of its backups. The timeline's
  * first incremental backup shows where it branched off.
  */
-async function findUnrecorded(repository: Repository, known: Timeline): Promise<Timeline | undefined> {
+async function findUnrecorded(repository: Repository, known: Timeline, skip: Skip): Promise<Timeline | undefined> {
   const later = timelineText(known.number + 1);
   const increments = (await repository.list(INCREMENTS, later)).filter((name) => /^\d+-\d+$/.test(name));
   const backups = await repository.list("backups/", `t${later}`);
   const number = Math.max(known.number, ...backups.map(timelineOf), parseInt(increments.at(-1) ?? "0"));
   if (number === known.number) return undefined;
   const name = increments.find((name) => parseInt(name) === number);
-  const bytes = name && await repository.store.get(INCREMENTS + name).catch(ignoreLost);
+  const bytes = name && await repository.store.get(INCREMENTS + name).catch(skip);
   const first = bytes ? await Promise.try(decodeIncrement, bytes).catch(() => undefined) : undefined;
   const branch = first && timelineOf(first.backupId) < number
     ? { timeline: number, backupId: first.backupId, increment: numberOfIncrement(name!) - 1 }

@@ -3,7 +3,7 @@
 import { intersection } from "../../base/offset_range.ts";
 import type { TopicDefinition } from "../../cluster/topics/deleted_topics.ts";
 import { partitionKey } from "../../partition_state.ts";
-import { isLost, StoreError } from "../../storage/remote/object_store.ts";
+import { isLost, type LostObjectError } from "../../storage/remote/object_store.ts";
 import {
   type Coverage,
   type Gap,
@@ -24,7 +24,7 @@ export interface Point extends Pick<Increment, "number" | "takenMs" | "latestBac
   /** The records that the point lacks. */
   readonly gaps: readonly Gap[];
   /** The error for the missing or damaged object that ended the search early, if any. */
-  readonly loss: StoreError | undefined;
+  readonly loss: LostObjectError | undefined;
   /** The bytes that were not read, and are assumed intact because the object store lists their objects. */
   readonly unreadBytes: number;
 }
@@ -58,7 +58,7 @@ export async function findPoint(chain: Chain, query: PointQuery): Promise<Point>
   let leftOut: Increment["gaps"] = {};
   let leftBytes = query.readBytes;
   let unreadBytes = 0;
-  let loss: StoreError | undefined;
+  let loss: LostObjectError | undefined;
   try {
     const listed = await chain.list();
     const last = backup.chain === undefined ? 0 : query.last ?? Math.max(listed.last, query.expected ?? 0);

@@ -1,6 +1,6 @@
 /** Serves the many small reads of a walk through a backup with one request for each object. */
 
-import type { ObjectStore } from "../../storage/remote/object_store.ts";
+import { type ObjectStore, PROBE } from "../../storage/remote/object_store.ts";
 
 /**
  * Returns a view of `store` that answers the read of a range from the whole object, and keeps the latest such objects.
@@ -26,6 +26,7 @@ export function withObjectCache(store: ObjectStore, maxBytes: number): ObjectSto
   return {
     ...store,
     async get(key, range) {
+      if (range === PROBE) return await store.get(key, range);
       if (range === undefined) return await (cache.get(key)?.bytes ?? store.get(key));
       return (await load(key)).subarray(range.position, range.position + range.length);
     },

@@ -23,7 +23,13 @@ import { gunzipSync } from "node:zlib";
 import * as z from "zod";
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { extentSchema, readExtent } from "../../storage/remote/extent.ts";
-import { ignoreLost, isLost, type ObjectStore, StoreError } from "../../storage/remote/object_store.ts";
+import {
+  ignoreLost,
+  isLost,
+  LostObjectError,
+  type ObjectStore,
+  StoreError,
+} from "../../storage/remote/object_store.ts";
 import { checkedRecordsSchema, type Stub, stubSchema } from "../../storage/remote/stub.ts";
 import { withoutChecksum } from "../../volume/disk/json_checksum.ts";
 import { fileKey, Mirror } from "./mirror.ts";
@@ -143,7 +149,7 @@ export class Repository {
   async json(key: string) {
     const read = async (store: ObjectStore) => {
       const body = withoutChecksum(await store.get(key));
-      if (body === null) throw new StoreError("damaged", `${store.url}/${key}`, "wrong checksum");
+      if (body === null) throw new LostObjectError("damaged", `${store.url}/${key}`, "wrong checksum");
       return JSON.parse(`${Buffer.from(body)}}`);
     };
     return await read(this.store).catch(async (error) => {
@@ -152,13 +158,14 @@ export class Repository {
     });
   }
 
-  /** Returns the keys of the data objects. */
-  async objects(): Promise<Set<string>> {
-    return new Set((await this.store.list("data/")).map((name) => `data/${name}`));
+  /** Returns the keys of the data objects. @param archived gets the keys of those in an archive storage class */
+  async objects(archived?: Set<string>): Promise<Set<string>> {
+    const names = await this.store.list("data/", undefined, (name) => archived?.add(`data/${name}`));
+    return new Set(names.map((name) => `data/${name}`));
   }
 
   /** Returns the key of the object that an error is about. */
-  keyOf({ path }: StoreError): string {
+  keyOf({ path }: LostObjectError): string {
     return path.slice(this.store.url.length + 1);
   }
 
@@ -167,7 +174,7 @@ export class Repository {
     const url = `${this.store.url}/${key}`;
     const json = await this.json(key);
     const isMisplaced = key.startsWith("backups/") && key !== backupKey(json.id);
-    if (isMisplaced) throw new StoreError("damaged", url, "it has the content of another object");
+    if (isMisplaced) throw new LostObjectError("damaged", url, "it has the content of another object");
     if (json.formatVersion === BACKUP_FORMAT) return backupSchema.parse(json);
     throw new StoreError("unavailable", url, `this kaas does not know formatVersion ${json.formatVersion}`);
   }

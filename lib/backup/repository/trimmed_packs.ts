@@ -9,7 +9,7 @@
 import { Buffer } from "node:buffer";
 import { gunzipSync, gzipSync } from "node:zlib";
 import { type Extent, matchesExtent } from "../../storage/remote/extent.ts";
-import { type ByteRange, isLost, type ObjectStore, StoreError } from "../../storage/remote/object_store.ts";
+import { type ByteRange, isLost, LostObjectError, type ObjectStore } from "../../storage/remote/object_store.ts";
 import { PACK_BYTES } from "./object_writer.ts";
 
 /** The byte ranges of a pack that trimming must keep. */
@@ -33,10 +33,12 @@ export function withTrimmedPacks(store: ObjectStore): ObjectStore {
         const pack = await readTrimmed(store, key);
         return range ? new Uint8Array(pack.subarray(range.position, range.position + range.length)) : pack;
       }),
-    async list(folder, after) {
-      const names = await store.list(folder, after);
+    async list(folder, after, onArchived) {
+      const names = await store.list(folder, after, onArchived);
       // List `trimmed/` after `data/`. A trim writes the new object before it deletes the old, so no pack is missed.
-      return isData(folder) ? [...new Set([...names, ...await store.list(trimmedKey(folder), after)])].sort() : names;
+      return isData(folder)
+        ? [...new Set([...names, ...await store.list(trimmedKey(folder), after, onArchived)])].sort()
+        : names;
     },
     async delete(key) {
       await store.delete(key);
@@ -54,7 +56,7 @@ export function withTrimmedPacks(store: ObjectStore): ObjectStore {
 export async function trimPack(store: ObjectStore, { key, extents, ranges }: PackUse): Promise<void> {
   const verify = (pack: Uint8Array) => {
     if (extents.every((one) => matchesExtent(one, pack.subarray(one.position, one.position + one.length)))) return;
-    throw new StoreError("damaged", `${store.url}/${key}`, "wrong checksum");
+    throw new LostObjectError("damaged", `${store.url}/${key}`, "wrong checksum");
   };
   const pack = await withTrimmedPacks(store).get(key);
   verify(pack);
@@ -71,12 +73,12 @@ export async function trimPack(store: ObjectStore, { key, extents, ranges }: Pac
 async function readTrimmed(store: ObjectStore, key: string): Promise<Uint8Array> {
   const url = `${store.url}/${key}`;
   const bytes = await store.get(trimmedKey(key)).catch((error) => {
-    throw isLost(error) ? new StoreError(error.problem, url) : error;
+    throw isLost(error) ? new LostObjectError(error.problem, url) : error;
   });
   try {
     return gunzipSync(bytes, { maxOutputLength: PACK_BYTES });
   } catch {
-    throw new StoreError("damaged", url, "wrong checksum");
+    throw new LostObjectError("damaged", url, "wrong checksum");
   }
 }
 

@@ -12,7 +12,7 @@ import { mapLimited } from "../../base/async/map_limited.ts";
 import type { Random } from "../../base/clock.ts";
 import type { BoundedSegment } from "../../storage/image/log_image.ts";
 import { blocksOf, type Extent, hasBlocks, lengthOf } from "../../storage/remote/extent.ts";
-import { ignoreLost, isLost, StoreError } from "../../storage/remote/object_store.ts";
+import { ignoreLastingFailure, ignoreLost, isLost, StoreError } from "../../storage/remote/object_store.ts";
 import type { ExtentSource } from "../../storage/remote/remote_reader.ts";
 import { type CheckedRecords, isStubName, type Stub } from "../../storage/remote/stub.ts";
 import { checkRecords, wholeSegment } from "../../storage/segment/record_check.ts";
@@ -237,6 +237,7 @@ export class Upload {
       if (!this.#unavailableUrls.has(url)) return await extentSource(url, extent);
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
+      ignoreLastingFailure(error);
       if (!isLost(error)) this.#unavailableUrls.add(url);
     }
     return await extentSource(repository.store.url, extent).catch(ignoreLost);

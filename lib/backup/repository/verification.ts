@@ -7,7 +7,7 @@ import type { TopicDefinition } from "../../cluster/topics/deleted_topics.ts";
 import { segmentFileName } from "../../partition_state.ts";
 import { type BoundedSegment, boundedSegments, offsetsOf } from "../../storage/image/log_image.ts";
 import { concatenated, type Extent, lengthOf, matchesExtent, readExtent } from "../../storage/remote/extent.ts";
-import { ignoreLost, isLost } from "../../storage/remote/object_store.ts";
+import { type Evidence, ignoreLost, isLost, PROBE } from "../../storage/remote/object_store.ts";
 import { isStubName } from "../../storage/remote/stub.ts";
 import { checkRecords, wholeSegment } from "../../storage/segment/record_check.ts";
 import { CLUSTER_FOLDER } from "../../volume/layout.ts";
@@ -32,7 +32,7 @@ const SEGMENTS_AT_ONCE = 2;
 /** An object that is missing or damaged. */
 export interface Loss {
   readonly key: string;
-  readonly problem: string;
+  readonly problem: Evidence;
   /**
    * The files and folders that cannot be read without the object. Each begins with a topic's name or `__cluster`, or is
    * `/`.
@@ -54,7 +54,10 @@ export interface Verification {
 export interface VerificationScope {
   /** How many bytes of objects to read. Beyond that, an object that the object store lists counts as intact. */
   readonly readBytes: number;
-  /** An additional read budget for the segments that a restored cluster would download: neither tiered nor mirrored. */
+  /**
+   * Set for a restore. An additional read budget for the segments that the restored cluster would download: neither
+   * tiered nor mirrored. Those that have a fallback are read whatever the budget; see {@link Holdings}.
+   */
   readonly readDownloadBytes?: number | undefined;
   /** The keys of objects that are read in any case, since somebody has found them damaged. */
   readonly suspects?: readonly string[] | undefined;
@@ -67,6 +70,19 @@ export interface VerificationScope {
   readonly topicId?: string | undefined;
 }
 
+/** What the object store holds, apart from the backup that is verified. */
+export interface Holdings {
+  /** The keys of the data objects. */
+  readonly listed: ReadonlySet<string>;
+  /** The keys of those in an archive storage class. */
+  readonly archived: ReadonlySet<string>;
+  /**
+   * Returns whether an earlier base backup and its incremental backups could stand in for an object. Only a restore
+   * that has not begun can use them, so it must read such an object first.
+   */
+  hasFallback(key: string): Promise<boolean>;
+}
+
 /** Verifies one base backup. An instance accumulates its findings, so it serves only one run. */
 export class Verifier {
   readonly #losses = new Map<string, Loss>();
@@ -76,26 +92,27 @@ export class Verifier {
 
   constructor(
     private readonly repository: Repository,
+    private readonly holdings: Holdings,
     private readonly scope: VerificationScope,
     private readonly progress: SharedProgress,
   ) {}
 
-  /** @param listed the keys of the data objects @throws {StoreError} if the object store is unavailable */
-  async run(id: string, listed: ReadonlySet<string>): Promise<Verification> {
-    const gaps = await this.#noting("/", this.#backup(id, listed)) ?? [];
+  /** @throws {StoreError} for any failure that is no evidence of damage */
+  async run(id: string): Promise<Verification> {
+    const gaps = await this.#noting("/", this.#backup(id)) ?? [];
     return { id, losses: [...this.#losses.values()], gaps, unreadBytes: this.#unreadBytes };
   }
 
-  async #backup(id: string, listed: ReadonlySet<string>): Promise<Gap[]> {
+  async #backup(id: string): Promise<Gap[]> {
     const { repository, scope: { readBytes, readDownloadBytes, topicId } } = this;
     const backup = await repository.backup(backupKey(id));
     const topics = (await readTopics(repository, backup)).filter((one) => one.topicId === (topicId ?? one.topicId));
     const coverage = await readCoverage(repository, backup);
     const cluster = (await repository.find(backup.root, "cluster"))!;
     const topic = topicId && await repository.find(backup.root, `topics/${topicId}`).catch(ignoreLost);
-    await this.#checkObjects(topicId === undefined ? [backup.root] : [cluster, ...topic ? [topic] : []], listed);
+    await this.#checkObjects(topicId === undefined ? [backup.root] : [cluster, ...topic ? [topic] : []]);
     await repository.walk(cluster, async (node, path) => {
-      const reading = node.isTree ? repository.tree(node) : this.#file(node);
+      const reading = node.isTree ? repository.tree(node) : this.#file(node, readDownloadBytes !== undefined);
       return await this.#noting<unknown>(`${CLUSTER_FOLDER}${path}`, reading) !== undefined;
     });
     const holes = await mapLimited(
@@ -111,16 +128,18 @@ export class Verifier {
   /**
    * Records the objects that are not listed and, within `readBytes`, those with wrong checksums. Reads each only once.
    */
-  async #checkObjects(trees: readonly TreeNode[], listed: ReadonlySet<string>): Promise<void> {
-    const { repository, progress, scope } = this;
+  async #checkObjects(trees: readonly TreeNode[]): Promise<void> {
+    const { repository, progress, scope, holdings: { listed, archived } } = this;
     const inventory = new Inventory(repository, progress);
     for (const tree of trees) await inventory.add(tree);
     const suspects = new Set(scope.suspects);
     const wanted: [string, Extent[]][] = [];
     let leftBytes = scope.readBytes;
     for (const [key, extents] of Map.groupBy(inventory.extents, ({ key }) => key)) {
+      // A sample leaves archived objects out, because a standby may have its own copy.
+      const isSampled = leftBytes === Infinity || (leftBytes > 0 && !archived.has(key));
       if (!listed.has(key)) this.#lose(key, "missing");
-      else if (leftBytes <= 0 && !suspects.has(key)) this.#unread.add(key);
+      else if (!isSampled && !suspects.has(key)) this.#unread.add(key);
       else wanted.push([key, extents]);
       leftBytes -= Math.max(...extents.map(({ position, length }) => position + length));
     }
@@ -187,9 +206,9 @@ export class Verifier {
     const isUnchecked = scope.readBytes === Infinity && node?.records?.isAssumed;
     if (stub && lost.length === 0 && !isSuspect && !isUnchecked) {
       const unread = stub.extents.filter(({ key }) => this.#unread.has(key));
-      const isDownloaded = !stub.tiered && this.#mayDownload(lengthOf(unread));
-      if (!isDownloaded) this.#unreadBytes += lengthOf(unread);
-      if (!isDownloaded || await this.#areIntact(path, unread)) return { gaps: [], cause };
+      if (await this.#areIntact(path, await this.#toRead(unread, stub.tiered !== undefined))) {
+        return { gaps: [], cause };
+      }
     }
     if (stub?.extents.every(({ key }) => this.#losses.get(key)?.problem === "missing")) {
       for (const { key } of lost) this.#lose(key, "missing", path);
@@ -210,6 +229,28 @@ export class Verifier {
     return { gaps, cause };
   }
 
+  /** Selects which of a segment's unread extents to read. Counts the others, and makes sure that none is archived. */
+  async #toRead(unread: readonly Extent[], isTiered: boolean): Promise<readonly Extent[]> {
+    const { repository, holdings, scope: { readBytes, readDownloadBytes } } = this;
+    const isRestore = readDownloadBytes !== undefined;
+    const isDownloaded = isRestore && !isTiered;
+    if (isDownloaded && this.#mayDownload(lengthOf(unread))) return unread;
+    const read: Extent[] = [];
+    for (const extent of unread) {
+      if (isDownloaded && await holdings.hasFallback(extent.key)) {
+        read.push(extent);
+        continue;
+      }
+      this.#unreadBytes += extent.length;
+      // A restore leaves tiered records where they are, so it need not wait until they are thawed.
+      const isNeeded = isRestore ? isDownloaded : readBytes > 0;
+      if (isNeeded && holdings.archived.has(extent.key)) {
+        await repository.store.get(extent.key, PROBE).catch(ignoreLost);
+      }
+    }
+    return read;
+  }
+
   #mayDownload(bytes: number): boolean {
     if (this.#downloadedBytes + bytes > (this.scope.readDownloadBytes ?? 0)) return false;
     this.#downloadedBytes += bytes;
@@ -217,15 +258,19 @@ export class Verifier {
   }
 
   async #areIntact(path: string, extents: readonly Extent[]): Promise<boolean> {
+    this.progress.expect(lengthOf(extents));
     for (const extent of extents) {
-      this.progress.advance(0);
+      this.progress.advance(extent.length);
       if (!await this.#noting(path, readExtent(this.repository.store, extent))) return false;
     }
     return true;
   }
 
-  async #file(node: TreeNode): Promise<void> {
-    if (node.extents.some(({ key }) => this.#losses.has(key))) await this.repository.content(node);
+  /** @param isNeeded whether to read the file even if nothing suggests that it cannot be read */
+  async #file(node: TreeNode, isNeeded = false): Promise<void> {
+    const isDoubted = ({ key }: Extent) =>
+      this.#losses.has(key) || (this.#unread.has(key) && (isNeeded || this.holdings.archived.has(key)));
+    if (node.extents.some(isDoubted)) await this.repository.content(node);
   }
 
   /** Resolves to undefined, and notes the loss, if `reading` meets a lost object. */
@@ -238,7 +283,7 @@ export class Verifier {
     }
   }
 
-  #lose(key: string, problem: string, path?: string): void {
+  #lose(key: string, problem: Evidence, path?: string): void {
     if (!this.#losses.has(key)) this.#losses.set(key, { key, problem, paths: [] });
     const { paths } = this.#losses.get(key)!;
     if (path !== undefined && !paths.includes(path)) paths.push(path);

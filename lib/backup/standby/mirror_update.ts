@@ -9,7 +9,7 @@ import { mapLimited } from "../../base/async/map_limited.ts";
 import { segmentFileName } from "../../partition_state.ts";
 import { boundedSegments } from "../../storage/image/log_image.ts";
 import { type Block, blocksOf, hasBlocks, lengthOf, readExtent } from "../../storage/remote/extent.ts";
-import { isLost, StoreError } from "../../storage/remote/object_store.ts";
+import { isLost, type LostObjectError } from "../../storage/remote/object_store.ts";
 import { DiskError } from "../../volume/disk/disk.ts";
 import { Fence } from "../../volume/fence.ts";
 import { partitionPath, partitionsOf, readLog, readTopics } from "../repository/layout.ts";
@@ -38,7 +38,7 @@ interface UpdateOptions {
 }
 
 export class MirrorUpdate {
-  readonly #losses: StoreError[] = [];
+  readonly #losses: LostObjectError[] = [];
   #unusedFiles = new Set<string>();
   #unusedSegments = new Set<string>();
 
@@ -49,7 +49,7 @@ export class MirrorUpdate {
    * The files of the former backup stay until {@link removeUnused}, unless the volume fills up.
    * @throws {DiskError}
    */
-  async run(backup: Backup): Promise<StoreError[]> {
+  async run(backup: Backup): Promise<LostObjectError[]> {
     const { fence, repository, progress } = this.options;
     repository.age();
     this.#unusedFiles = await this.#copyFiles(backup);

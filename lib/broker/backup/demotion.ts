@@ -161,7 +161,7 @@ export class Demotion implements Component {
 
   async #readHistory(url: string): Promise<void> {
     const { disk, clock, logger, stores, dataFolder, barrier } = this.options;
-    // A promotion skips unreadable objects. This site must answer and stop in spite of them, or both sites would serve.
+    // The other site may be able to read what this one cannot. Answer and stop all the same, or both sites would serve.
     const complete = await stores.history(url).catch(ignoreDiskError);
     const history = complete ?? await stores.readableHistory(url);
     if (this.#isStopped) return;

@@ -6,7 +6,7 @@
 import * as z from "zod";
 import { crc32c } from "../../protocol/records/crc32c.ts";
 import type { FileHandle } from "../../volume/disk/disk.ts";
-import { type ObjectStore, StoreError } from "./object_store.ts";
+import { LostObjectError, type ObjectStore } from "./object_store.ts";
 
 /** The unit of checksums, and so of reads. */
 export const BLOCK_BYTES = 1 << 20;
@@ -57,7 +57,7 @@ export function matchesExtent({ length, crcs }: Extent, bytes: Uint8Array): bool
 export async function readExtent(store: ObjectStore, extent: Extent): Promise<Uint8Array> {
   const bytes = await store.get(extent.key, extent);
   if (matchesExtent(extent, bytes)) return bytes;
-  throw new StoreError("damaged", `${store.url}/${extent.key}`, "wrong checksum");
+  throw new LostObjectError("damaged", `${store.url}/${extent.key}`, "wrong checksum");
 }
 
 /** Returns a file that consists of `parts`. Keeps the last two parts that `load` has returned, for sequential reads. */

@@ -6,7 +6,7 @@ import { type Disk, DiskError, ignoreNotFound } from "../../volume/disk/disk.ts"
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { exists } from "../../volume/disk/exists.ts";
 import { folderOfUrl } from "../../volume/disk/file_url.ts";
-import { type ByteRange, type Deadline, type ObjectStore, StoreError, withDeadline } from "./object_store.ts";
+import { type ByteRange, type Deadline, LostObjectError, type ObjectStore, withDeadline } from "./object_store.ts";
 
 /** The folder is created with the first object, but never its parent: a missing parent means an unmounted volume. */
 export function fileStore(url: string, disk: Disk, deadline: Deadline): ObjectStore {
@@ -74,7 +74,7 @@ export function fileStore(url: string, disk: Disk, deadline: Deadline): ObjectSt
         const bytes = await bypassingCache(path, read).catch(ignoreNotFound);
         if (bytes) return bytes;
         await disk.stat(folderOf(root));
-        throw new StoreError("missing", `${url}/${key}`);
+        throw new LostObjectError("missing", `${url}/${key}`);
       }),
     list: (folder, after = "") =>
       request(folder, async (prefix) => {

@@ -13,6 +13,9 @@ export interface ByteRange {
   readonly length: number;
 }
 
+/** The range to read in order to find out whether an object can be read at all. */
+export const PROBE: ByteRange = { position: 0, length: 1 };
+
 /** The objects below one URL. Every method has a deadline, and throws {@link StoreError}. */
 export interface ObjectStore {
   /** The store's base URL, such as `s3://bucket/prefix`, without a trailing slash. */
@@ -29,24 +32,40 @@ export interface ObjectStore {
   /**
    * Returns the sorted names of the objects and folders in `folder`, which is empty or ends with a slash.
    * @param after leaves out the names up to this name
+   * @param onArchived called with the name of each object in an archive storage class. It may have been thawed.
    */
-  list(folder: string, after?: string): Promise<string[]>;
+  list(folder: string, after?: string, onArchived?: (name: string) => void): Promise<string[]>;
   /** A missing object is no error. */
   delete(key: string): Promise<void>;
 }
 
+/**
+ * Why a request has failed. None of these says anything about the object's content.
+ * - `unavailable`: the object store is gone, does not answer, or reports a failure of its own.
+ * - `throttled`: it has asked for fewer requests for as long as the deadline allowed. That passes.
+ * - `refused`: it has rejected the request, for example for lack of a permission.
+ * - `archived`: it has the object, but serves it only after an operator has thawed it.
+ */
+type Failure = "unavailable" | "throttled" | "refused" | "archived";
+
+/** The only proofs of damage: the object store says that an object is absent, or its bytes fail their check. */
+export type Evidence = "missing" | "damaged";
+
 /** A failed request. Its kind is always `"io"`, so that a log never takes it for a missing file on the volume. */
-export class StoreError extends DiskError {
-  /** @param problem `missing` only if the object store has said so about this very object */
-  constructor(readonly problem: "missing" | "damaged" | "unavailable", url: string, readonly detail = "") {
+export class StoreError<Problem extends Failure | Evidence = Failure> extends DiskError {
+  /** @param detail the object store's own words, if there are any */
+  constructor(readonly problem: NoInfer<Problem>, url: string, readonly detail = "") {
     super("io", "request", url);
     this.message = `${url} is ${problem}${detail && `: ${detail}`}`;
   }
 }
 
+/** Only this error lets kaas report a loss, use another copy, or give records up. */
+export class LostObjectError extends StoreError<Evidence> {}
+
 /** Returns whether an object is missing or damaged, so that another attempt would not help. */
-export function isLost(error: unknown): error is StoreError {
-  return error instanceof StoreError && error.problem !== "unavailable";
+export function isLost(error: unknown): error is LostObjectError {
+  return error instanceof LostObjectError;
 }
 
 /** A `catch` handler that rethrows unless {@link isLost}. */
@@ -54,25 +73,18 @@ export function ignoreLost(error: unknown): undefined {
   if (!isLost(error)) throw error;
 }
 
-/** Wraps `store`, so that an object counts as damaged if two reads fail while a listing between them succeeds. */
-export function withUnreadableAsDamaged(store: ObjectStore): ObjectStore {
-  return {
-    ...store,
-    get: (key, range) =>
-      store.get(key, range).catch(async (error) => {
-        if (isLost(error)) throw error;
-        await store.list("backups/");
-        return await store.get(key, range).catch((again) => {
-          throw isLost(again) ? again : new StoreError("damaged", `${store.url}/${key}`, again.detail);
-        });
-      }),
-  };
+/**
+ * A `catch` handler for a former object store, which may be gone or closed for good, and must not hold up the work in
+ * the present one. Rethrows throttling, after which the store will answer.
+ */
+export function ignoreLastingFailure(error: unknown): undefined {
+  if (!(error instanceof DiskError) || (error instanceof StoreError && error.problem === "throttled")) throw error;
 }
 
 /** Stands in for an object store that is unavailable: it has no objects, and each change fails with `outage`. */
 export function emptyStore(url: string, outage: StoreError): ObjectStore {
   const refuse = () => Promise.reject(outage);
-  const get = (key: string) => Promise.reject(new StoreError("missing", `${url}/${key}`));
+  const get = (key: string) => Promise.reject(new LostObjectError("missing", `${url}/${key}`));
   return { url, get, list: () => Promise.resolve([]), put: refuse, create: refuse, delete: refuse };
 }
 

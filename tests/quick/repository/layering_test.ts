@@ -65,6 +65,7 @@ const packages: Record<string, readonly string[]> = {
   "@kubernetes/client-node": ["lib/kubernetes"],
   "@aws-sdk/credential-provider-node": ["lib/storage/remote"],
   "@aws-sdk/nested-clients/sts": ["lib/storage/remote"],
+  "@smithy/core/config": ["lib/storage/remote"],
   "@smithy/fetch-http-handler": ["lib/storage/remote"],
   "aws4fetch": ["lib/storage/remote"],
   "@bufbuild/protobuf": ["lib/registry/formats/protobuf"],
@@ -142,6 +143,7 @@ const machineFiles = [
   /^lib\/network\/(server|client)\/(connection|listener|transport)\w*\.ts$/,
   /^lib\/security\/tls\/(listener_with_tls|client_tls)\.ts$/,
   /^lib\/kubernetes\//,
+  /^lib\/storage\/remote\/s3_store\.ts$/,
   /^lib\/admin\/(operations|console)\//,
   /^cli\//,
 ];

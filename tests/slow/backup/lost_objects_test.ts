@@ -1,5 +1,5 @@
 /**
- * Each object of a small repository is missing, flipped, stale or unreadable in turn. What every command then *says* is
+ * Each object of a small repository is missing, flipped or stale in turn. What every command then *says* is
  * compared with what a consumer *gets* from a restore.
  */
 
@@ -45,11 +45,6 @@ const FAULTS: Record<string, (path: string) => void> = {
     const sameKind = others.filter((other) => other.split(".").at(-1) === path.split(".").at(-1));
     const earlier = (sameKind.length > 0 ? sameKind : others).at(0);
     Deno.writeFileSync(path, earlier ? Deno.readFileSync(earlier) : new Uint8Array(0));
-  },
-  /** The object is listed, but each read fails. */
-  unreadable(path) {
-    Deno.removeSync(path);
-    Deno.mkdirSync(path);
   },
 };
 
@@ -267,7 +262,7 @@ Deno.test(
     for (const [turn, [name, fault]] of Object.entries(FAULTS).entries()) {
       await t.step(name, async () => {
         // Below the full size, each object has one of the faults.
-        for (const path of paths.filter((_, at) => isFullSize || at % 4 === turn)) {
+        for (const path of paths.filter((_, at) => isFullSize || at % 3 === turn)) {
           try {
             for (const check of [checkCommands, checkCluster, checkLaggingStandby]) {
               history.reset();
@@ -285,12 +280,16 @@ Deno.test(
   },
 );
 
-Deno.test("A running site hands over to promote although an earlier promotion's object is unreadable", async () => {
+Deno.test("promote leaves a running site serving if the object of an earlier promotion cannot be read", async () => {
   await using history = await new History(SPEED).make();
-  const paths = history.objects(/promotions.*(heartbeat|done)$/);
-  assert.equal(paths.length, 3);
-  for (const path of paths) {
-    history.reset();
-    await checkSwitch(history, () => FAULTS.unreadable(path));
-  }
+  await using site = await history.startOwner(QUIET);
+  const path = history.objects(/promotions.*heartbeat$/)[0];
+  // The object is listed, but each read fails.
+  Deno.removeSync(path);
+  Deno.mkdirSync(path);
+  const { isFine, err } = await ask(`promote --data ${history.laggingStandby} --wait 1ms --yes --accept-data-loss`);
+  assert.equal(isFine, false);
+  assert.match(err, /heartbeat is unavailable/);
+  await site.opened("t");
+  await write(site, "t", "h");
 });
