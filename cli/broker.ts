@@ -7,8 +7,7 @@
 import { Command } from "@commander-js/extra-typings";
 import { startConsole } from "../lib/admin/console/gateway/listener.ts";
 import { startRegistry } from "../lib/admin/schemas/listener.ts";
-import { readInheritance, reportInherited } from "../lib/backup/settings/inheritance.ts";
-import type { SavedSettings } from "../lib/backup/settings/saved_settings.ts";
+import { readInheritance, reportInherited, reportRecorded } from "../lib/backup/settings/inheritance.ts";
 import { systemClock, systemRandom } from "../lib/base/clock.ts";
 import { CommandFailure } from "../lib/base/command_errors.ts";
 import { formatAddress, isLoopback } from "../lib/base/ip_address.ts";
@@ -18,6 +17,7 @@ import { version } from "../lib/base/version.ts";
 import type { RunningBroker } from "../lib/broker/start_broker.ts";
 import type { WorkerSetup } from "../lib/broker/workers/worker_calls.ts";
 import { withWorkerCount } from "../lib/broker/workers/worker_plan.ts";
+import { recordedSettings } from "../lib/cluster/broker_config_store.ts";
 import type { BrokerConfig } from "../lib/config/broker_config.ts";
 import { dataFoldersOf } from "../lib/config/data_folder_settings.ts";
 import { ListenerSecurity } from "../lib/config/listener_security.ts";
@@ -25,7 +25,7 @@ import { AUTO_WORKER_BYTES, fitToMemory } from "../lib/config/memory_plan.ts";
 import { memoryLimit, spareDescriptor } from "../lib/volume/disk/machine.ts";
 import { realDisk } from "../lib/volume/disk/real_disk.ts";
 import { adviceIfFull } from "../lib/volume/isolation/ballast.ts";
-import { isControllerOnly, type StartSettings } from "./broker_settings.ts";
+import { isControllerOnly, type SettingSources, type StartSettings } from "./broker_settings.ts";
 import { type CommandContext, type SetExitCode, unlessStopped } from "./command_context.ts";
 import { runController } from "./controller.ts";
 import { exitCode } from "./exit.ts";
@@ -34,6 +34,7 @@ import { refuseIfSecured } from "./secure/settings.ts";
 import { shortNames } from "./setting_names.ts";
 import { gatherSettings, reportKafkaSettings, withSettingOptions } from "./start_options.ts";
 import { startupBanner } from "./startup_banner.ts";
+import { requireMounted } from "./volume/mounts.ts";
 
 /** Creates the command. It calls `endWith` if the broker does not stop cleanly. */
 export function brokerCommand(context: CommandContext, endWith: SetExitCode) {
@@ -67,10 +68,15 @@ SIGTERM or SIGINT stops the broker cleanly; another signal, a second or more lat
     });
 }
 
-/** Returns the settings of the cluster that a data folder was restored from, if any. @throws {CommandFailure} */
-async function formerSettingsIn(dataFolder: string, stopSignal: Promise<string>): Promise<SavedSettings | null> {
+/** Returns the settings that a broker inherits in a data folder. @throws {CommandFailure} */
+async function formerSettingsIn(
+  dataFolder: string,
+  stopSignal: Promise<string>,
+): Promise<Pick<SettingSources, "former" | "recorded">> {
   try {
-    return (await unlessStopped(readInheritance(realDisk, dataFolder), stopSignal))?.settings ?? null;
+    const reading = Promise.all([readInheritance(realDisk, dataFolder), recordedSettings(realDisk, dataFolder)]);
+    const [inheritance, recorded] = await unlessStopped(reading, stopSignal);
+    return { former: inheritance?.settings, recorded };
   } catch (error) {
     throw new CommandFailure(`cannot start: ${errorText(error, { forPeople: true })}`);
   }
@@ -86,12 +92,14 @@ async function serve(settings: StartSettings, context: CommandContext, isContain
   const { startBroker } = await import("../lib/broker/start_broker.ts");
   const { requireCluster } = await import("../lib/cluster/controller/startup_checks.ts");
   await giveUp("env");
+  reportRecorded(logger, settings.recorded);
   reportInherited(logger, settings.inherited);
   let broker: RunningBroker;
   try {
     const { healthAddress, savedSettings } = settings;
     // `secured` already writes to the folder.
     await unlessStopped(requireCluster({ disk: realDisk, config: settings.config }), stopSignal);
+    await unlessStopped(requireMounted(context, settings.config), stopSignal);
     const config = await fitted(await unlessStopped(secured(settings, context), stopSignal));
     const setup = { module: Deno.mainModule, log, environment: context.environment, savedSettings };
     const workers = config.workers > 1 ? await loadWorkers(config, setup) : undefined;

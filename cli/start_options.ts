@@ -1,7 +1,6 @@
 /** Flags shared by the long-running commands. Any setting can be given as a flag, in the environment or in a file. */
 
 import { type Command, Option } from "@commander-js/extra-typings";
-import type { SavedSettings } from "../lib/backup/settings/saved_settings.ts";
 import { UsageError } from "../lib/base/command_errors.ts";
 import { errorText, type Logger } from "../lib/base/observability/logger.ts";
 import { isProperties } from "../lib/config/properties.ts";
@@ -10,6 +9,7 @@ import {
   givenFolderOf,
   providedValues,
   resolveSettings,
+  type SettingSources,
   type StartSettings,
 } from "./broker_settings.ts";
 import type { CommandContext } from "./command_context.ts";
@@ -54,7 +54,7 @@ function collect(value: string, previous: unknown): string[] {
 export async function gatherSettings(
   flags: Readonly<Record<string, unknown>>,
   context: CommandContext,
-  formerSettingsIn?: (dataFolder: string) => Promise<SavedSettings | null>,
+  formerSettingsIn?: (dataFolder: string) => Promise<Pick<SettingSources, "former" | "recorded">>,
 ): Promise<StartSettings> {
   const path = (flags.config as string | undefined) ?? (context.environment.KAAS_CONFIG || undefined);
   const isContainer = flags.container === true;
@@ -80,7 +80,7 @@ export async function gatherSettings(
   const sources = { ...given, provided, defaultFolder };
   const dataFolder = brokerFolderOf(sources);
   const former = dataFolder === null ? null : await formerSettingsIn?.(dataFolder);
-  const settings = resolveSettings({ ...sources, former });
+  const settings = resolveSettings({ ...sources, ...former });
   if ("problems" in settings) throw new UsageError(settings.problems);
   const { used, unused } = settings.kafkaVariables;
   const passedOver = Object.keys(context.environment).filter((name) => !(name in environment));

@@ -25,19 +25,17 @@ x-settings: &settings
   KAAS_LISTEN: INTERNAL=0.0.0.0:19092,HOST=0.0.0.0:9092
   KAAS_INTER_BROKER_LISTENER_NAME: INTERNAL
   KAAS_CONSOLE_LISTEN: 0.0.0.0:9080
-  # A broker that does not find the cluster on its volume exits, and is restarted.
-  KAAS_CLUSTER_CREATE_ENABLE: "false"
 
 services:
   kaas-0:
     <<: *broker
     hostname: kaas-0
+    # Only this broker creates the cluster. In its home it notes what is mounted, so that it does not create a second one.
+    volumes: [data:/data, home:/home/nonroot]
     ports: ["127.0.0.1:9092:9092", "127.0.0.1:9080:9080", "127.0.0.1:8081:8081"]
     environment:
       <<: *settings
       KAAS_NODE_ID: "0"
-      # Remove this line after the first start.
-      KAAS_CLUSTER_CREATE_ENABLE: "true"
       KAAS_ADVERTISE: INTERNAL=kaas-0:19092,HOST=127.0.0.1:9092
   kaas-1:
     <<: *broker
@@ -47,6 +45,7 @@ services:
     environment:
       <<: *settings
       KAAS_NODE_ID: "1"
+      KAAS_CLUSTER_CREATE_ENABLE: "false"
       KAAS_ADVERTISE: INTERNAL=kaas-1:19092,HOST=127.0.0.1:9093
   kaas-2:
     <<: *broker
@@ -56,7 +55,9 @@ services:
     environment:
       <<: *settings
       KAAS_NODE_ID: "2"
+      KAAS_CLUSTER_CREATE_ENABLE: "false"
       KAAS_ADVERTISE: INTERNAL=kaas-2:19092,HOST=127.0.0.1:9094
 
 volumes:
   data:
+  home:

@@ -13,6 +13,16 @@ export interface Clock {
   monotonicMs(): number;
   /** Calls `fire` once after `delayMs`. The timer does not keep the process alive; see {@link keepAlive}. */
   schedule(delayMs: number, fire: () => void): Timer;
+  /** Returns by how much the wall clock is suspected to be ahead; see {@link expiryMs}. Absent if nobody watches it. */
+  leadMs?(): number;
+}
+
+/**
+ * Returns the wall-clock time to compare with before something expires for good. It leaves out a jump ahead, so it may
+ * be too early, and must not be stored.
+ */
+export function expiryMs(clock: Clock): number {
+  return clock.wallMs() - (clock.leadMs?.() ?? 0);
 }
 
 /** The source of all randomness. */

@@ -7,6 +7,7 @@ import { Membership } from "../cluster/membership/membership.ts";
 import { awaitRejoin } from "../cluster/membership/rejoin_delay.ts";
 import { workerOf } from "../cluster/membership/worker_ids.ts";
 import type { BrokerConfig } from "../config/broker_config.ts";
+import { startedWith } from "../config/cluster_settings.ts";
 import { dataFoldersOf } from "../config/data_folder_settings.ts";
 import { listenerSecurities } from "../config/listener_security.ts";
 import type { Authorizer } from "../security/authorization/authorizer.ts";
@@ -60,6 +61,7 @@ export async function registerBroker(
     healthNeedsLogin: healthNeedsLogin(config),
     keepsDeletedTopics: config.get("delete.topic.retention.ms") > 0,
     deletesTopics: config.get("delete.topic.enable"),
+    settings: startedWith(config),
     rebalanceIntervalMs: rebalanceIntervalMs(config),
     durationMs: sessionMs,
     newIncarnation: () => random.uuid(),

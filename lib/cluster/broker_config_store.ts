@@ -1,21 +1,28 @@
 /**
  * Stores dynamic broker settings in `DATA/__cluster/configs/`: `brokers.json` for all brokers, `broker-<id>.json` for
  * one. Each file is `{"version": 1, "settings": {"log.retention.ms": "1000", …}}` with values in wire format.
- * Unknown settings are preserved and have no effect. `groups.json` holds the settings of all groups, and
- * `client-metrics.json` the subscriptions to client metrics.
+ * Unknown settings are preserved and have no effect. `static.json` has the same form, and holds the static settings that
+ * belong to the cluster. `groups.json` holds the settings of all groups, and `client-metrics.json` the subscriptions to
+ * client metrics.
  */
 
 import * as z from "zod";
-import { isRefusal, type Refusal } from "../base/errors.ts";
+import { isRefusal, KafkaError, type Refusal } from "../base/errors.ts";
 import type { ConfigOverrides } from "../config/alteration.ts";
 import type { BrokerConfig } from "../config/broker_config.ts";
+import { agreedSettings, type ClusterSettings, overrulingValues, startedWith } from "../config/cluster_settings.ts";
 import { formatSetting, parseSetting, type SettingValue } from "../config/setting.ts";
 import { type BrokerSettingName, brokerSettings, isBrokerSettingName } from "../config/settings.ts";
-import type { ReadOnlyDisk } from "../volume/disk/disk.ts";
+import { folderOf } from "../volume/disk/atomic_replace.ts";
+import { type Disk, ignoreNotFound, type ReadOnlyDisk } from "../volume/disk/disk.ts";
 import { compactJson, JsonFile } from "../volume/disk/json_file.ts";
 import { listIfExists } from "../volume/disk/list_if_exists.ts";
+import { readBeforeStart } from "../volume/disk/read_before_start.ts";
 import { clusterPath } from "../volume/layout.ts";
 import { StateFile, type StateOptions } from "../volume/state/state_file.ts";
+import { Witness } from "../volume/state/witness.ts";
+
+const STATIC_NAME = "static.json";
 
 const fileSchema = z.looseObject({ version: z.literal(1), settings: z.record(z.string(), z.string()) });
 
@@ -52,11 +59,27 @@ const KEEP_RECORDS: Values = new Map<BrokerSettingName, SettingValue>([
 export class ConfigStore {
   readonly #files;
   readonly #unknown: Record<AlteredLayer, readonly string[]> = { "dynamic-broker": [], "dynamic-default": [] };
+  #recorded: ClusterSettings = {};
+  #otherBrokers: readonly Values[] = [];
 
-  constructor(private readonly options: StateOptions, private readonly config: BrokerConfig, brokerId: number) {
+  constructor(
+    private readonly options: StateOptions,
+    private readonly config: BrokerConfig,
+    private readonly brokerId: number,
+  ) {
     this.#files = {
       "dynamic-default": this.#layerFile("dynamic-default", "brokers.json"),
       "dynamic-broker": this.#layerFile("dynamic-broker", `broker-${brokerId}.json`),
+      static: new StateFile(options, {
+        name: STATIC_NAME,
+        initial: toStored(new Map()),
+        fallback: toStored(KEEP_RECORDS),
+        parse: (json) => fileSchema.parse(json),
+        apply: ({ settings }) => {
+          this.#recorded = settings;
+          this.#overrule();
+        },
+      }),
       subscriptions: new StateFile(options, {
         name: "client-metrics.json",
         initial: NO_SUBSCRIPTIONS,
@@ -87,6 +110,20 @@ export class ConfigStore {
     for (const file of Object.values(this.#files)) await file.load();
   }
 
+  /**
+   * Durably records the static settings that belong to the cluster. Call after {@link load}.
+   * @param readOthers returns what the other running brokers were started with
+   * @throws {KafkaError} @throws {DiskError}
+   */
+  async recordStatic(readOthers: () => Promise<ClusterSettings[]>): Promise<void> {
+    if (Object.keys(startedWith(this.config)).length === 0) return;
+    const others = await readOthers();
+    const agreed = () => agreedSettings(this.#recorded, this.config, others);
+    if (Object.entries(agreed()).every(([name, text]) => this.#recorded[name] === text)) return;
+    const refusal = await this.#files.static.alter((stored) => ({ ...stored, settings: agreed() }));
+    if (refusal !== null) throw new KafkaError(refusal.errorCode, refusal.message);
+  }
+
   /** Starts polling for changes by other brokers. */
   start(): void {
     for (const file of Object.values(this.#files)) file.start();
@@ -96,9 +133,18 @@ export class ConfigStore {
     for (const file of Object.values(this.#files)) file.stop();
   }
 
-  /** Reads the dynamic broker settings now, without waiting for the next poll. @throws {DiskError} */
+  /** Reads the broker settings now, without waiting for the next poll. For whoever deletes records. @throws {DiskError} */
   async reload(): Promise<void> {
-    for (const layer of ["dynamic-default", "dynamic-broker"] as const) await this.#files[layer].loadCurrent();
+    const { disk, dataFolder } = this.options;
+    await this.#files["dynamic-default"].loadCurrent();
+    // These are in the same folder, which has just been listed.
+    for (const file of [this.#files["dynamic-broker"], this.#files.static]) await file.load();
+    this.#otherBrokers = await singleBrokerValues(disk, dataFolder, `broker-${this.brokerId}.json`);
+    this.#overrule();
+  }
+
+  #overrule(): void {
+    this.config.replaceAltered("cluster", overrulingValues(this.config, this.#recorded, this.#otherBrokers));
   }
 
   /** Returns the stored names that are not settings of kaas, each with its layer. A broker inherits the cluster's. */
@@ -181,20 +227,42 @@ export async function storedBrokerConfigs(
   dataFolder: string,
   base: BrokerConfig,
 ): Promise<BrokerConfig[]> {
-  const folder = clusterPath(dataFolder, "configs");
-  async function valuesIn(name: string): Promise<Values> {
-    const { value } = await new JsonFile(disk, `${folder}/${name}`, fileSchema.parse, { hasCopy: true }).read();
-    return value === undefined ? new Map() : parseStored(value).values;
-  }
-  const defaults = await valuesIn("brokers.json");
-  const files = (await listIfExists(disk, folder)).filter(({ name }) => /^broker-\d+\.json$/.test(name));
-  const layers = await Array.fromAsync(files, ({ name }) => valuesIn(name));
+  const defaults = await valuesIn(disk, dataFolder, "brokers.json");
+  const layers = await singleBrokerValues(disk, dataFolder);
   return [new Map(), ...layers].map((own) => {
     const config = base.with({});
     config.replaceAltered("dynamic-default", defaults);
     config.replaceAltered("dynamic-broker", own);
     return config;
   });
+}
+
+/** Returns the static settings that belong to the cluster; none if their file is lost. @throws {DiskError} */
+export async function recordedSettings(disk: ReadOnlyDisk, dataFolder: string): Promise<ClusterSettings> {
+  return (await readBeforeStart(disk, settingsFile(disk, dataFolder, STATIC_NAME)))?.value?.settings ?? {};
+}
+
+/** Durably removes the {@link recordedSettings} from a data folder that no broker serves. @throws {DiskError} */
+export async function forgetRecordedSettings(disk: Disk, dataFolder: string): Promise<void> {
+  const witness = new Witness(disk, dataFolder, `configs/${STATIC_NAME}`);
+  for (const path of [witness.path, ...settingsFile(disk, dataFolder, STATIC_NAME).paths]) {
+    await disk.remove(path).then(() => disk.syncFolder(folderOf(path))).catch(ignoreNotFound);
+  }
+}
+
+function settingsFile(disk: ReadOnlyDisk, dataFolder: string, name: string): JsonFile<StoredSettings> {
+  return new JsonFile(disk, `${clusterPath(dataFolder, "configs")}/${name}`, fileSchema.parse, { hasCopy: true });
+}
+
+async function valuesIn(disk: ReadOnlyDisk, dataFolder: string, name: string): Promise<Values> {
+  const { value } = await settingsFile(disk, dataFolder, name).read();
+  return value === undefined ? new Map() : parseStored(value).values;
+}
+
+async function singleBrokerValues(disk: ReadOnlyDisk, dataFolder: string, except?: string): Promise<Values[]> {
+  const entries = await listIfExists(disk, clusterPath(dataFolder, "configs"));
+  const files = entries.filter(({ name }) => /^broker-\d+\.json$/.test(name) && name !== except);
+  return await Array.fromAsync(files, ({ name }) => valuesIn(disk, dataFolder, name));
 }
 
 function parseStored({ settings }: StoredSettings): { values: Values; foreign: Record<string, string> } {

@@ -20,14 +20,21 @@ export const storeUrl = matching(
   "s3://BUCKET[/PREFIX] or file:///FOLDER",
 );
 
+/** The `backup.url` that turns backups off. A broker without the setting inherits the cluster's. */
+export const NO_BACKUPS = "none";
+
 const dynamic = { update: "cluster-wide" } as const;
 const internal = { visibility: "internal" } as const;
 
 export const backupSettings = named({
   "backup.url": optionalString(
-    storeUrl,
+    {
+      ...storeUrl,
+      wanted: `${storeUrl.wanted}, or ${NO_BACKUPS}`,
+      accepts: (value) => value === NO_BACKUPS || storeUrl.accepts(value),
+    },
     "The object store for backups and tiered segments: s3://BUCKET[/PREFIX], or file:///FOLDER on a second " +
-      "volume. Must be the same on all brokers.",
+      "volume. Must be the same on all brokers. The cluster remembers it; none turns backups off.",
     { importance: "high" },
   ),
   "backup.interval.ms": long(

@@ -3,7 +3,7 @@
  * thousands of them cost the volume nothing until that time, or until their settings change.
  */
 
-import type { Clock } from "../base/clock.ts";
+import { type Clock, expiryMs } from "../base/clock.ts";
 import type { ReadOnlyDisk } from "../volume/disk/disk.ts";
 import type { LogConfig } from "./log/log_config.ts";
 import { compactionDueMs, retentionDueMs, tieringDueMs } from "./unopened_log.ts";
@@ -46,6 +46,6 @@ export class DueTimes {
       known = { config, dueMs, readMs: nowMs };
     }
     this.#known[task].set(partition, known);
-    return known.dueMs <= clock.wallMs();
+    return known.dueMs <= expiryMs(clock);
   }
 }

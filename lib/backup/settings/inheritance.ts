@@ -3,13 +3,17 @@
  * broker and controller reads the file at each start, and none changes it. `saved_settings.ts` has the rules.
  *
  * A backup's file is made from the settings in force, so it passes inherited settings on to the next restore.
+ *
+ * Every process also inherits the settings that its cluster has recorded (`cluster_settings.ts`), which come first.
  */
 
 import * as z from "zod";
 import type { Logger } from "../../base/observability/logger.ts";
+import { forgetRecordedSettings, recordedSettings } from "../../cluster/broker_config_store.ts";
 import { refuseUnfinishedRestore } from "../../cluster/controller/startup_checks.ts";
 import { brokersFolder } from "../../cluster/membership/membership.ts";
 import { BrokerConfig } from "../../config/broker_config.ts";
+import { missingSettings } from "../../config/cluster_settings.ts";
 import { dataFoldersOf } from "../../config/data_folder_settings.ts";
 import { brokerSynonyms } from "../../config/topic_settings.ts";
 import { folderOf, type Replacement } from "../../volume/disk/atomic_replace.ts";
@@ -18,6 +22,7 @@ import { exists } from "../../volume/disk/exists.ts";
 import { folderOfUrl } from "../../volume/disk/file_url.ts";
 import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
+import { readBeforeStart } from "../../volume/disk/read_before_start.ts";
 import { CLUSTER_FOLDER, entryPath } from "../../volume/layout.ts";
 import {
   definitionOf,
@@ -72,6 +77,8 @@ export async function recordInheritance(
 ): Promise<void> {
   const file = inheritanceFile(disk, `${dataFolder}/${INHERITANCE_PATH}`);
   const saved = (await file.read()).value?.settings ?? null;
+  // The saved settings include these, and the restore or the operator may change them.
+  await forgetRecordedSettings(disk, dataFolder);
   await file.write(unfenced(disk), {
     settings: saved && { ...saved, values: { ...saved.values, ...changed } },
     ...origin,
@@ -91,11 +98,8 @@ export async function savedTopicDefaults(disk: ReadOnlyDisk, dataFolder: string)
 /** Resolves to null unless the folder was restored. @throws {Error} during a restore @throws {DiskError} */
 export async function readInheritance(disk: ReadOnlyDisk, dataFolder: string): Promise<Inheritance | null> {
   await refuseUnfinishedRestore(disk, dataFolder);
-  const file = inheritanceFile(disk, `${dataFolder}/${INHERITANCE_PATH}`);
-  // Stat before reading. Reading a missing file lists its folder, which could block the main thread, because the disk
-  // threads have not started yet.
-  const isRestored = (await Promise.all(file.paths.map((path) => exists(disk, path)))).includes(true);
-  return isRestored ? (await file.read()).value ?? { settings: null } : null;
+  const content = await readBeforeStart(disk, inheritanceFile(disk, `${dataFolder}/${INHERITANCE_PATH}`));
+  return content && (content.value ?? { settings: null });
 }
 
 /**
@@ -105,20 +109,22 @@ export async function readInheritance(disk: ReadOnlyDisk, dataFolder: string): P
  */
 export async function inheritAsController(setup: Setup): Promise<BrokerConfig> {
   const inheritance = await readInheritance(setup.disk, dataFoldersOf(setup.config)[0]);
-  return inheritance ? withInherited(setup, inheritance) : setup.config;
+  const config = await withRecorded(setup);
+  return inheritance ? withInherited({ ...setup, config }, inheritance) : config;
 }
 
 /**
- * Returns a broker's settings, merged with those inherited from the backup.
+ * Returns a broker's settings, merged with those inherited from its cluster and from the backup.
  * @throws {Error} listing each secret, security setting or mount that the backed-up cluster had and this broker lacks
  * @throws {DiskError}
  */
 export async function inheritAsBroker(setup: Setup): Promise<BrokerConfig> {
   const [dataFolder] = dataFoldersOf(setup.config);
   const inheritance = await readInheritance(setup.disk, dataFolder);
-  if (inheritance === null) return setup.config;
+  const own = await withRecorded(setup);
+  if (inheritance === null) return own;
   const { settings } = inheritance;
-  const config = withInherited(setup, inheritance);
+  const config = withInherited({ ...setup, config: own }, inheritance);
   const given = givenTexts(config);
   const problems = await missingMounts({ ...setup, config }, inheritance);
   if (settings !== null) {
@@ -144,6 +150,18 @@ export function reportInherited(logger: Logger, names: readonly string[]): void 
   if (names.length > 0) {
     logger.info("settings inherited from the backup", { settings: names.join(), waiver: WAIVER_SETTING });
   }
+}
+
+/** Like {@link reportInherited}, for the settings that the cluster has recorded. */
+export function reportRecorded(logger: Logger, settings: readonly [name: string, text: string][]): void {
+  if (settings.length > 0) logger.info("settings inherited from the cluster", Object.fromEntries(settings));
+}
+
+async function withRecorded({ disk, logger, config }: Setup): Promise<BrokerConfig> {
+  const given = givenTexts(config);
+  const missing = missingSettings(await recordedSettings(disk, dataFoldersOf(config)[0]), (name) => given.has(name));
+  reportRecorded(logger, missing);
+  return missing.length === 0 ? config : config.with(Object.fromEntries(missing));
 }
 
 function withInherited({ config, logger }: Setup, { settings, repository = "", isDrill }: Inheritance): BrokerConfig {

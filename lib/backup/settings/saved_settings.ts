@@ -15,6 +15,7 @@ import { shellWord } from "../../base/advice.ts";
 import { formatAddress, isLoopback, isWildcard } from "../../base/ip_address.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { listenerPattern } from "../../config/broker_settings.ts";
+import { overruledTexts } from "../../config/cluster_settings.ts";
 import { scopedSetting, scopeOf } from "../../config/listener_scope.ts";
 import { listenerSecurities } from "../../config/listener_security.ts";
 import type { Setting } from "../../config/setting.ts";
@@ -102,11 +103,15 @@ export function settingsToSave(config: BrokerConfig, origin: Origin = {}): Saved
   return saved;
 }
 
-/** Adds the dynamic settings of one broker, which a restored broker with another ID would not read. */
-export function withOwnDynamicSettings(saved: SavedSettings, config: BrokerConfig, nodeId: number): SavedSettings {
+/**
+ * Adds what is in force beside the broker's static settings: the cluster's values that overrule them, and the dynamic
+ * settings of this one broker, which a restored broker with another ID would not read.
+ */
+export function withSettingsInForce(saved: SavedSettings, config: BrokerConfig, nodeId: number): SavedSettings {
   const own = Array.from(config.altered("dynamic-broker").keys(), (name) => [name, config.text(name) ?? ""])
     .filter(([name, text]) => isSaved(name, text));
-  return own.length === 0 ? saved : { ...saved, values: { ...saved.values, ...Object.fromEntries(own) }, nodeId };
+  const values = { ...saved.values, ...overruledTexts(config), ...Object.fromEntries(own) };
+  return { ...saved, values, ...own.length > 0 && { nodeId } };
 }
 
 /** Returns the saved settings to inherit: those the operator has neither set nor listed in {@link WAIVER_SETTING}. */

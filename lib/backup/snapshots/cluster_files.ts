@@ -9,7 +9,7 @@ import { type Disk, ignoreGone } from "../../volume/disk/disk.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { type BackupKind, CLUSTER_FOLDER, copiedFolders, entryPath, isCopied } from "../../volume/layout.ts";
 import { INHERITANCE_PATH, inheritanceFiles } from "../settings/inheritance.ts";
-import { type SavedSettings, settingsToSave, withOwnDynamicSettings } from "../settings/saved_settings.ts";
+import { type SavedSettings, settingsToSave, withSettingsInForce } from "../settings/saved_settings.ts";
 
 const DYNAMIC_BROKER_SETTINGS = new RegExp(`^${entryPath(CLUSTER_FOLDER, "configs")}/broker(s|-\\d+)\\.json`);
 
@@ -26,7 +26,7 @@ export interface ClusterFileSource {
 /** Reads the files, and adds the static settings. The paths are relative to the data folder. @throws {DiskError} */
 export async function readClusterFiles(source: ClusterFileSource): Promise<Replacement[]> {
   const { disk, dataFolder, nodeId, config, savedSettings = settingsToSave(config) } = source;
-  const files = inheritanceFiles(disk, withOwnDynamicSettings(savedSettings, config, brokerIdOf(nodeId)));
+  const files = inheritanceFiles(disk, withSettingsInForce(savedSettings, config, brokerIdOf(nodeId)));
   for (const path of await listFiles(source, "snapshot")) {
     const bytes = DYNAMIC_BROKER_SETTINGS.test(path)
       ? await readWithoutSecrets(disk, `${dataFolder}/${path}`)

@@ -13,7 +13,7 @@
 import * as z from "zod";
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { settleAll } from "../../base/async/settle_all.ts";
-import type { Clock } from "../../base/clock.ts";
+import { type Clock, expiryMs } from "../../base/clock.ts";
 import { journalKinds } from "../../cluster/membership/shard_layout.ts";
 import { DataFolders } from "../../cluster/topics/data_folders.ts";
 import { topicDefinition } from "../../cluster/topics/deleted_topics.ts";
@@ -182,7 +182,7 @@ export class SnapshotStore {
     for (const path of this.#dataFolders) {
       for (const id of await this.#idsIn(path)) {
         const found = await disk.stat(this.folderOf(id, path)).catch(ignoreGone);
-        if (!found || clock.wallMs() - found.modifiedMs < MAX_UNFINISHED_MS) continue;
+        if (!found || expiryMs(clock) - found.modifiedMs < MAX_UNFINISHED_MS) continue;
         // Throws if the first data folder, which holds every `snapshot.json`, is not mounted. All snapshots would
         // otherwise seem unfinished, and be removed.
         await disk.refresh(`${dataFolder}/${SNAPSHOTS_FOLDER}`);

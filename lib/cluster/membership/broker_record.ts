@@ -54,6 +54,8 @@ const recordSchema = z.looseObject({
   deletesTopics: z.boolean().optional(),
   /** Whether the broker's `delete.topic.retention.ms` was positive at its start; true if absent. */
   keepsDeletedTopics: z.boolean().optional(),
+  /** The static settings that belong to the cluster, as this broker was started with them. */
+  settings: z.record(z.string(), z.string()).optional(),
   /** See `rebalanceIntervalMs` in `balance_policy.ts`; 0 if absent. */
   rebalanceIntervalMs: z.number().nullish(),
   /** Set while all data folders are full: why. Dedicated controllers then create no partitions either. */

@@ -59,6 +59,7 @@ export interface MembershipOptions {
   readonly healthNeedsLogin?: boolean;
   readonly keepsDeletedTopics?: boolean;
   readonly deletesTopics?: boolean;
+  readonly settings?: BrokerRegistration["settings"];
   readonly rebalanceIntervalMs?: number | null;
   /** URL of the broker's health checks; null if it has none. */
   readonly health?: string | null;
@@ -253,6 +254,7 @@ export class Membership implements Session {
       healthNeedsLogin: this.options.healthNeedsLogin,
       keepsDeletedTopics: this.options.keepsDeletedTopics,
       deletesTopics: this.options.deletesTopics,
+      settings: this.options.settings,
       rebalanceIntervalMs: this.options.rebalanceIntervalMs,
       noRoom: this.options.noRoom?.() ?? undefined,
       writtenMs: this.options.clock.wallMs(),

@@ -10,7 +10,7 @@
 
 import * as z from "zod";
 import { mapLimited } from "../../base/async/map_limited.ts";
-import type { Clock } from "../../base/clock.ts";
+import { type Clock, expiryMs } from "../../base/clock.ts";
 import type { Int64 } from "../../base/int64.ts";
 import type { SentMarker } from "../../protocol/records/control.ts";
 import { MAX_NAME_BYTES } from "../../volume/disk/atomic_replace.ts";
@@ -82,7 +82,7 @@ export class DeletedTopics {
     await disk.refresh(folder).catch(ignoreGone);
     const { kind, value } = await file.read();
     return kind !== "missing" &&
-      clock.wallMs() - (value?.deletedMs ?? (await disk.stat(file.path)).modifiedMs) < this.retentionMs;
+      expiryMs(clock) - (value?.deletedMs ?? (await disk.stat(file.path)).modifiedMs) < this.retentionMs;
   }
 
   /** Makes the deletion of the topic in `folder` final. */

@@ -24,7 +24,7 @@ import { Barrier } from "../../base/async/barrier.ts";
 import { CoalescedTask } from "../../base/async/coalesced_task.ts";
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { settleAll } from "../../base/async/settle_all.ts";
-import type { Random } from "../../base/clock.ts";
+import { expiryMs, type Random } from "../../base/clock.ts";
 import { KEEP_RECORDS, overridesToJson, type TopicOverrides } from "../../config/topic_config.ts";
 import { parseSegmentFileName } from "../../partition_state.ts";
 import type { StorageLogger } from "../../storage/log/log_state.ts";
@@ -649,7 +649,7 @@ export class FolderTopicStore {
   async #isAbandoned(path: string): Promise<boolean> {
     const { disk, clock } = this.#options;
     try {
-      return clock.wallMs() - (await disk.stat(path)).modifiedMs > MAX_STAGING_MS;
+      return expiryMs(clock) - (await disk.stat(path)).modifiedMs > MAX_STAGING_MS;
     } catch (error) {
       if (error instanceof DiskError) return false;
       throw error;

@@ -6,7 +6,7 @@
  * Retention counts elapsed time. The wall clock only carries ages from one coordinator to the next.
  */
 
-import type { Clock } from "../../base/clock.ts";
+import { type Clock, expiryMs } from "../../base/clock.ts";
 import { CONSUMER_PROTOCOL_TYPE, subscribedTopics } from "../../protocol/messages/consumer_protocol.ts";
 import type { MemberProtocol } from "./classic/group_member.ts";
 import type { AnyGroup } from "./group_types.ts";
@@ -20,7 +20,7 @@ export const WHOLE_GROUP = "";
 
 /** Converts a stored wall-clock time to monotonic ms. A time in the future counts as now. */
 export function toMonotonic(clock: Clock, wallMs: number): number {
-  return clock.monotonicMs() - Math.max(0, clock.wallMs() - wallMs);
+  return clock.monotonicMs() - Math.max(0, expiryMs(clock) - wallMs);
 }
 
 /** {@link Departures} in a form that JSON can hold. */

@@ -26,7 +26,12 @@ export interface MachineIdentity {
 }
 
 export function machineIdentity(): MachineIdentity {
-  return { host: Deno.hostname(), bootMs: Date.now() - Deno.osUptime() * 1000 };
+  return { host: Deno.hostname(), bootMs: Date.now() - uptimeMs() };
+}
+
+/** Returns the time since the machine started, including its sleep. Setting the wall clock does not change it. */
+export function uptimeMs(): number {
+  return Deno.osUptime() * 1000;
 }
 
 /** Returns whether both identities are from the same boot of the same machine. */

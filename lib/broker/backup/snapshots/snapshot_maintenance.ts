@@ -1,7 +1,7 @@
 /** Takes the scheduled snapshots, expires old ones, and makes what is kept give way when a data folder fills up. */
 
 import { isListed, type Snapshot, type SnapshotStore } from "../../../backup/snapshots/snapshot_store.ts";
-import { finishesWithin, onTicks, type Timer } from "../../../base/clock.ts";
+import { expiryMs, finishesWithin, onTicks, type Timer } from "../../../base/clock.ts";
 import type { Component } from "../../../base/lifecycle.ts";
 import { counter, gauge, type Metric } from "../../../base/observability/metric.ts";
 import type { Session } from "../../../cluster/membership/session.ts";
@@ -99,7 +99,7 @@ export class SnapshotMaintenance implements Component {
     const all = await snapshotStore.list();
     const expired = [
       ...all.filter(({ kind }) => kind === "scheduled").slice(0, -config.get("snapshot.retention.count")),
-      ...all.filter(({ kind, takenMs }) => clock.wallMs() - takenMs > (LIFETIMES_MS[kind] ?? Infinity)),
+      ...all.filter(({ kind, takenMs }) => expiryMs(clock) - takenMs > (LIFETIMES_MS[kind] ?? Infinity)),
     ];
     for (const { id } of expired) await snapshotStore.remove(id);
     await snapshotStore.sweep().catch(ignoreDiskError);

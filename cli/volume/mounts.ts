@@ -1,0 +1,82 @@
+/**
+ * Tells a volume that is not mounted from a folder that somebody has removed. Both look empty, so the evidence must be
+ * elsewhere: in `/etc/fstab`, and in a file in which this user's processes note the mount points that they have served.
+ */
+
+import { basename, dirname, join, resolve, sep } from "node:path";
+import { CommandFailure } from "../../lib/base/command_errors.ts";
+import { hasCluster } from "../../lib/cluster/membership/cluster_id.ts";
+import type { BrokerConfig } from "../../lib/config/broker_config.ts";
+import { dataFoldersOf } from "../../lib/config/data_folder_settings.ts";
+import { ignoreDiskError } from "../../lib/volume/disk/disk.ts";
+import { fileSystemOf } from "../../lib/volume/disk/file_system.ts";
+import { JsonFile, unfenced } from "../../lib/volume/disk/json_file.ts";
+import { realDisk } from "../../lib/volume/disk/real_disk.ts";
+import type { CommandContext } from "../command_context.ts";
+
+/** The kind of file system, by mount point. */
+type Mounts = Readonly<Record<string, unknown>>;
+
+type Machine = Pick<CommandContext, "environment" | "deviceOf" | "readTextFile">;
+
+/**
+ * Refuses to create a cluster where a volume is missing, unless `cluster.create.enable` is given. Otherwise notes the
+ * folder's mount point. A user without a writable home has only the protection of `/etc/fstab`.
+ * @throws {CommandFailure} @throws {DiskError}
+ */
+export async function requireMounted(machine: Machine, config: BrokerConfig): Promise<void> {
+  const [given] = dataFoldersOf(config);
+  const folder = await realPathOf(resolve(given));
+  const mountPoint = await mountPointOf(machine, folder);
+  const kind = await fileSystemOf(mountPoint).catch(() => "other");
+  const file = mountsFile(machine);
+  const served = (await file?.read().catch(ignoreDiskError))?.value ?? {};
+  // In a container the folder is always a mount point, and only its file system shows what is behind it.
+  const isMissing = (path: string) =>
+    path === mountPoint
+      ? (served[path] ?? kind) !== kind
+      : (folder + sep).startsWith(path + sep) && path.length > mountPoint.length;
+  const [missing] = [...Object.keys(served), ...await listedMountPoints(machine)].filter(isMissing);
+  const isDecided = config.given()["cluster.create.enable"] !== undefined;
+  if (missing !== undefined && !isDecided && !await hasCluster(realDisk, given)) {
+    throw new CommandFailure(
+      `${given} has no cluster, and the volume at ${missing} is not mounted; mount it. To create a new cluster ` +
+        "without that volume, start once with cluster.create.enable=true",
+    );
+  }
+  // With a refusal still to come, what is there now must not replace the note of the real volume.
+  if (missing !== undefined && !config.get("cluster.create.enable")) return;
+  if (file === null || mountPoint === dirname(mountPoint) || served[mountPoint] === kind) return;
+  await realDisk.makeFolder(dirname(file.path))
+    .then(() => file.write(unfenced(realDisk), { ...served, [mountPoint]: kind })).catch(ignoreDiskError);
+}
+
+/** Several machines may share a home folder, so each has its own file. */
+function mountsFile({ environment: { XDG_STATE_HOME, HOME } }: Machine): JsonFile<Mounts> | null {
+  const home = XDG_STATE_HOME || (HOME && `${HOME}/.local/state`);
+  return home ? new JsonFile(realDisk, `${home}/kaas/mounts-${Deno.hostname()}.json`, (json) => json) : null;
+}
+
+/** Leaves out bind mounts, which may have the device of the folder above them, and so would seem to be missing. */
+async function listedMountPoints({ readTextFile }: Machine): Promise<string[]> {
+  const table = await readTextFile("/etc/fstab").catch(() => "");
+  return table.split("\n").map((line) => line.trim().split(/\s+/))
+    .filter(([device, path = "", , options = ""]) =>
+      !device.startsWith("#") && path.startsWith("/") && !/\br?bind\b/.test(options)
+    )
+    .map(([, path]) => resolve(path.replaceAll("\\040", " ")));
+}
+
+/** Resolves the symbolic links in as much of the path as exists. */
+function realPathOf(path: string): Promise<string> {
+  const parent = dirname(path);
+  return Deno.realPath(path).catch(async () => parent === path ? path : join(await realPathOf(parent), basename(path)));
+}
+
+/** Returns the mount point of the file system that holds `path`, or would hold it. */
+async function mountPointOf(machine: Machine, path: string): Promise<string> {
+  const parent = dirname(path);
+  if (parent === path) return path;
+  const device = await machine.deviceOf(path);
+  return device !== null && device !== await machine.deviceOf(parent) ? path : await mountPointOf(machine, parent);
+}
