@@ -1,5 +1,6 @@
 # Restores the latest backup into a new claim, which takes the place of the lost cluster; see docs/reference/backups.md.
-# It fails if that cluster is running. For a second cluster, add --drill. Adapt the claim, the image and the object store.
+# That cluster is retired for good. The Job fails if it has run in the last three minutes, unless it was shut down.
+# For a second cluster, add --drill. Adapt the claim, the image and the object store.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
@@ -42,6 +43,8 @@ spec:
             - restore
             - file:///backup
             - --data=/data
+            # Agrees to retire a cluster that is down, but unlike --yes, never stops one that may be running.
+            - --before-node=0
           resources:
             requests:
               cpu: 100m

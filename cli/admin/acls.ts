@@ -27,6 +27,7 @@ export function aclsCommand(context: CommandContext, endWith: SetExitCode) {
         .argument("<USER>", USER)
         .option("--prefix", "treat the resource names as prefixes")
         .option("--deny", "remove Deny rules instead")
+        .option("--yes", "do not ask for confirmation, even with * or without a resource")
         .action(async (user, options) => (await actions()).remove(context, user, options)),
     )
     .addCommand(

@@ -81,7 +81,7 @@ export function withSwitchOptions<Args extends unknown[], Opts extends Record<st
     .option("--verify", "read the whole backup first, so that damage is found while another copy can still be used")
     .option(ACCEPT_DATA_LOSS, "continue without the records that the command has reported as lost")
     .option("--config <NAME=VALUE>", "a setting for every restored topic (repeatable)", collect)
-    .option("--yes", "do not ask for confirmation, even to stop an old site that is running")
+    .option("--yes", "retire the old site without asking, even if it is running")
     .option("--timeout <DURATION>", "timeout of each request to the object store (default: 30s)", secondsFrom(0.001))
     .option("--json", "print the result as JSON");
 }

@@ -34,6 +34,7 @@ export function snapshotsCommand(context: CommandContext) {
         .option("--keep <N>", "how many scheduled snapshots to keep", integerFrom(1))
         .option("--topics <TOPICS>", `${TOPICS_HELP}; '' for the whole cluster`, commaSeparated)
         .addOption(new Option("--off", "take no more snapshots").conflicts("every"))
+        .option("--yes", "do not ask for confirmation if --keep deletes snapshots")
         .addHelpText("after", "\n  kaas snapshots schedule --every 1h --keep 24")
         .action(async (options) => await (await actions()).schedule(context, options)),
     );

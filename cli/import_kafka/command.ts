@@ -7,7 +7,7 @@ import { commaSeparated, secondsFrom } from "../admin/cluster_options.ts";
 import { addLoginOptions } from "../admin/login.ts";
 import type { CommandContext } from "../command_context.ts";
 
-const FOLDER_FLAGS = ["--data", "--json", "--unclean"];
+const FOLDER_FLAGS = ["--data", "--json", "--unclean", "--no-acls"];
 
 const HELP = `
 With --from, the command copies the topics, checks that no client writes or commits at the
@@ -31,6 +31,7 @@ export function importKafkaCommand(context: CommandContext) {
     .option("--data <DIR>", "kaas's data folder (default: ./data or ./kaas-data; environment: KAAS_DATA)")
     .option("--json", "print the result as JSON")
     .option("--unclean", "with DIR: also read the folders of crashed brokers, or snapshots of running ones")
+    .option("--no-acls", "leave out the ACLs, even if kaas then serves the topics to anybody")
     .optionsGroup("From a running cluster:")
     .option("--from <HOST:PORT>", "comma-separated bootstrap brokers of the source; it is only read")
     .option("--topics <NAMES>", "only these topics; comma-separated names or PREFIX*", commaSeparated)
@@ -41,7 +42,6 @@ export function importKafkaCommand(context: CommandContext) {
     .addOption(mode("--follow", "keep copying until interrupted, and publish nothing").conflicts(["dryRun", "sample"]))
     .addOption(mode("--sample", "publish a copy of a source that stays in use; leaves out ACLs and quotas"))
     .option("--force", "make warnings of the risks, such as clients that still use the source")
-    .option("--no-acls", "leave out the ACLs, even if kaas then serves the topics to anybody")
     .option("--no-quotas", "leave out the quotas")
     .option("--discard", "remove the copies that are not published; needs no --from")
     .option("--timeout <DURATION>", "how long the source may be unavailable (default: 60s)", secondsFrom(0.001))

@@ -18,6 +18,7 @@ export function produceCommand(context: CommandContext) {
     .option("--key-schema <SUBJECT[:VERSION]>", "the keys are JSON; encode them with this registered schema")
     .option("--message <NAME>", "the Protobuf message of the values (default: the first)")
     .option("-Z, --tombstones", "write empty values as null")
+    .option("--yes", "also write records whose timestamps are past the topic's retention")
     .addOption(
       new Option("-z, --compression <CODEC>", "compress the records")
         .choices(["none", "gzip", "snappy", "lz4", "zstd"] as const),

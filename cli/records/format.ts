@@ -14,8 +14,8 @@ export type Printer = (record: ReadRecord) => Uint8Array[];
 export interface InputLayout {
   /** What ends a record; null for the end of the file. */
   readonly terminator: Uint8Array | null;
-  /** Returns whether a piece of the input is no record. */
-  isSkipped?(bytes: Buffer, topic: string): boolean;
+  /** Returns why a piece of the input is not to be written, to follow "N lines"; null for a record. */
+  whySkipped?(bytes: Buffer, topic: string): string | null;
   /** @throws {SyntaxError} */
   parse(bytes: Buffer): NewRecord;
 }

@@ -19,9 +19,13 @@ export const jsonPrinter: Printer = (record) => {
 /** Reads what {@link jsonPrinter} prints, except for topic, partition and offset. Only `value` is required. */
 export const jsonLayout: InputLayout = {
   terminator: NEWLINE,
-  isSkipped(bytes, topic) {
-    const match = /^\{(?:"schemas":|"diverged":true,"topic":"([^"]*)")/.exec(bytes.toString("latin1", 0, 300));
-    return match !== null && match[1] !== topic;
+  whySkipped(bytes, topic) {
+    // Other lines are parsed only once. Tools such as jq may have changed the order of the fields.
+    if (!["diverged", "uncommitted", "schemas"].some((field) => bytes.includes(`"${field}"`))) return null;
+    const line = Object(parseExactJson(`${bytes}`));
+    if (line.schemas !== undefined && line.value === undefined) return "of schemas";
+    if (line.diverged === true && line.topic !== topic) return `of topic ${line.topic}`;
+    return line.uncommitted === true ? "of uncommitted transactions" : null;
   },
   parse(bytes) {
     if (!isUtf8(bytes)) throw new SyntaxError('not UTF-8; write other bytes as {"base64": …}');

@@ -16,6 +16,7 @@ import type { CommandContext } from "../command_context.ts";
 import { ProgressBar } from "../progress_bar.ts";
 import type { Input } from "../streams.ts";
 import { sizeText } from "../text_table.ts";
+import { expiryCheck } from "./expired_records.ts";
 import { DEFAULT_FORMAT, formatLayout, type InputLayout, parseHeader } from "./format.ts";
 import { jsonLayout } from "./json_lines.ts";
 import { encodingLayout, type EncodingOptions } from "./schemas.ts";
@@ -26,6 +27,7 @@ export interface ProduceOptions extends ConnectedOptions, EncodingOptions {
   readonly partition?: number | undefined;
   readonly format?: string | undefined;
   readonly whole?: true | undefined;
+  readonly yes?: true | undefined;
   readonly tombstones?: true | undefined;
   readonly compression?: keyof typeof Compression | undefined;
 }
@@ -57,6 +59,7 @@ export async function produce(
     ),
   );
   const isTyped = inputs.some(({ isTerminal }) => isTerminal);
+  const skipped = new Map<string, number>();
   const count = await withCluster(context, options, async (client) => {
     const layout = await encodingLayout(client, plainLayout, options);
     const leaders = client.leaders();
@@ -65,9 +68,11 @@ export async function produce(
     if (isTyped) terminal.err("Type one record per line. Ctrl-D ends.\n");
     const writer = new RecordWriter(leaders, systemRandom, topic, Compression[options.compression ?? "none"]);
     const bar = new ProgressBar(terminal, leaders.clock, inputs.reduce((sum, { size }) => sum + size, 0));
+    const refuseExpired = expiryCheck(client, leaders.clock, topic);
     const writeAll = async () => {
       for (const input of inputs) {
-        for await (const { records, bytes } of readRecords(input, layout, topic)) {
+        for await (const { records, bytes } of readRecords(input, layout, topic, skipped)) {
+          if (!options.yes) await refuseExpired(records);
           await writer.write(records);
           if (!isTyped) bar.advance(bytes, counted(writer.acknowledged, "record"));
         }
@@ -82,8 +87,10 @@ export async function produce(
       throw new CommandFailure(`${error.message} (${counted(writer.acknowledged, "record")} acknowledged)`);
     } finally {
       bar.end();
+      for (const [why, lines] of skipped) terminal.err(`Skipped ${counted(lines, "line")} ${why}.\n`);
     }
   });
+  if (count === 0 && skipped.size > 0) throw new CommandFailure(`the input has no committed record of topic ${topic}`);
   if (terminal.errIsTerminal) terminal.err(`Wrote ${counted(count, "record")} to ${topic}.\n`);
 }
 
@@ -119,15 +126,24 @@ async function createIfMissing(client: ClusterClient, clock: Clock, name: string
   }, CREATION_POLLING);
 }
 
-/** Yields records as they arrive, with their size in the input. @throws {CommandFailure} after the last good record */
-async function* readRecords(input: Input, { terminator, isSkipped, parse }: InputLayout, topic: string) {
+/**
+ * Yields records as they arrive, with their size in the input.
+ * @param skipped counts the pieces that are left out, by reason
+ * @throws {CommandFailure} after the last good record
+ */
+async function* readRecords(input: Input, layout: InputLayout, topic: string, skipped: Map<string, number>) {
+  const { terminator, whySkipped, parse } = layout;
   let count = 0;
   for await (const pieces of split(input, terminator)) {
     const bytes = pieces.reduce((sum, { length }) => sum + length + (terminator?.length ?? 0), 0);
     const records: NewRecord[] = [];
     let problem: string | null = null;
     try {
-      for (const piece of pieces) if (!isSkipped?.(piece, topic)) records.push(parse(piece));
+      for (const piece of pieces) {
+        const why = whySkipped?.(piece, topic) ?? null;
+        if (why === null) records.push(parse(piece));
+        else skipped.set(why, (skipped.get(why) ?? 0) + 1);
+      }
     } catch (error) {
       if (!(error instanceof SyntaxError)) throw error;
       problem = error.message;

@@ -4,6 +4,7 @@ import { Command } from "@commander-js/extra-typings";
 import { systemRandom } from "../../lib/base/clock.ts";
 import { CommandFailure } from "../../lib/base/command_errors.ts";
 import type { CommandContext } from "../command_context.ts";
+import { requireConsent } from "../consent.ts";
 import { sizeText } from "../text_table.ts";
 import { usedDataFolderOf } from "./data_folder.ts";
 
@@ -11,7 +12,7 @@ const SHOWN_TOPICS = 10;
 
 /** Creates the command. */
 export function freeSpaceCommand(context: CommandContext) {
-  const { terminal, confirm } = context;
+  const { terminal } = context;
   return new Command("free-space")
     .description(
       "Free space in a data folder that is too full for brokers to start. Purges deleted topics, and all " +
@@ -32,14 +33,15 @@ export function freeSpaceCommand(context: CommandContext) {
         const volume = await FullVolume.open(state, systemRandom);
         const topics = await volume.topics();
         const doomed = topics.find(({ name }) => name === deleteTopic);
-        if (deleteTopic !== undefined) {
-          if (doomed === undefined) throw new CommandFailure(`there is no topic ${deleteTopic} in ${data}`);
-          if (!yes && !confirm(`Delete topic ${deleteTopic} and its ${sizeText(doomed.bytes)} of records?`)) {
-            throw new CommandFailure("nothing was changed: confirm at the prompt or use --yes");
-          }
+        if (deleteTopic !== undefined && doomed === undefined) {
+          throw new CommandFailure(`there is no topic ${deleteTopic} in ${data}`);
         }
+        const lines = await volume.spareLines();
+        if (doomed !== undefined) lines.push(`topic ${doomed.name}, with ${sizeText(doomed.bytes)} of records`);
+        if (lines.length > 0) requireConsent(context, { yes }, "Permanently delete all that is listed?", lines);
         await volume.freeSpare();
         if (doomed !== undefined) await volume.deleteTopic(doomed);
+        for (const line of lines) terminal.out(`Removed ${line}.\n`);
         terminal.out(`${sizeText((await state.disk.space(data)).freeBytes)} are free in ${data}.\n`);
         for (const { id } of await volume.snapshots.list()) {
           terminal.out(`A snapshot may hold space until you remove its folder: ${volume.snapshots.folderOf(id)}\n`);

@@ -3,7 +3,7 @@
  * elsewhere: in `/etc/fstab`, and in a file in which this user's processes note the mount points that they have served.
  */
 
-import { basename, dirname, join, resolve, sep } from "node:path";
+import { dirname, resolve, sep } from "node:path";
 import { CommandFailure } from "../../lib/base/command_errors.ts";
 import { hasCluster } from "../../lib/cluster/membership/cluster_id.ts";
 import type { BrokerConfig } from "../../lib/config/broker_config.ts";
@@ -13,6 +13,7 @@ import { fileSystemOf } from "../../lib/volume/disk/file_system.ts";
 import { JsonFile, unfenced } from "../../lib/volume/disk/json_file.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import type { CommandContext } from "../command_context.ts";
+import { realPath } from "./real_path.ts";
 
 /** The kind of file system, by mount point. */
 type Mounts = Readonly<Record<string, unknown>>;
@@ -26,7 +27,7 @@ type Machine = Pick<CommandContext, "environment" | "deviceOf" | "readTextFile">
  */
 export async function requireMounted(machine: Machine, config: BrokerConfig): Promise<void> {
   const [given] = dataFoldersOf(config);
-  const folder = await realPathOf(resolve(given));
+  const folder = await realPath(given);
   const mountPoint = await mountPointOf(machine, folder);
   const kind = await fileSystemOf(mountPoint).catch(() => "other");
   const file = mountsFile(machine);
@@ -65,12 +66,6 @@ async function listedMountPoints({ readTextFile }: Machine): Promise<string[]> {
       !device.startsWith("#") && path.startsWith("/") && !/\br?bind\b/.test(options)
     )
     .map(([, path]) => resolve(path.replaceAll("\\040", " ")));
-}
-
-/** Resolves the symbolic links in as much of the path as exists. */
-function realPathOf(path: string): Promise<string> {
-  const parent = dirname(path);
-  return Deno.realPath(path).catch(async () => parent === path ? path : join(await realPathOf(parent), basename(path)));
 }
 
 /** Returns the mount point of the file system that holds `path`, or would hold it. */

@@ -10,6 +10,7 @@ import { errorText } from "../../lib/base/observability/logger.ts";
 import { DiskError } from "../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import type { CommandContext } from "../command_context.ts";
+import { requireConsent } from "../consent.ts";
 import { usedDataFolderOf } from "./data_folder.ts";
 
 /** Creates the command. */
@@ -29,9 +30,7 @@ export function repairCommand({ terminal, environment, giveUp, confirm }: Comman
         if (damages.length === 0) return terminal.out("Nothing needs a repair.\n");
         for (const { files, effect } of damages) terminal.out(`Damaged: ${files.join(", ")}\n  ${effect}\n`);
         const repairs = damages.flatMap(({ repair }) => repair ?? []);
-        if (repairs.length > 0 && !yes && !confirm("Repair?")) {
-          throw new CommandFailure("nothing was changed: confirm at the prompt or use --yes");
-        }
+        if (repairs.length > 0) requireConsent({ terminal, confirm }, { yes }, "Repair?");
         for (const repair of repairs) await repair();
         if (repairs.length < damages.length) {
           throw new CommandFailure("some damage remains; follow the instructions above");

@@ -1,6 +1,7 @@
 /** Makes room in a first data folder that is too full for a session. Each step frees space before it needs any. */
 
-import { SnapshotStore } from "../backup/snapshots/snapshot_store.ts";
+import { recoveryCopyLines } from "../backup/snapshots/recovery_copies.ts";
+import { isListed, SnapshotStore } from "../backup/snapshots/snapshot_store.ts";
 import type { Random } from "../base/clock.ts";
 import { DataFolders } from "../cluster/topics/data_folders.ts";
 import { FolderTopicStore, type StoredTopic } from "../cluster/topics/topic_store.ts";
@@ -29,6 +30,12 @@ export class FullVolume {
       new FolderTopicStore({ ...state, random, folders }),
       new SnapshotStore({ ...state, folders }),
     );
+  }
+
+  /** Returns a line for each thing that {@link freeSpare} removes, and that somebody could miss. */
+  async spareLines(): Promise<string[]> {
+    const snapshots = (await this.snapshots.list()).filter((one) => isListed(one) && one.kind !== "manual");
+    return recoveryCopyLines(snapshots, await this.store.deleted.list());
   }
 
   /** Frees expendable space: ballast files, deleted topics, and all snapshots except manual ones. */

@@ -1,17 +1,18 @@
 /**
- * **Records that come back do not expire as a side effect.** A restored, cloned or undeleted topic has its former
- * settings, and those of `--config`. If its records are already past `retention.ms` or `retention.bytes`, that limit is
+ * **Records that come back do not expire as a side effect.** A restored, cloned, undeleted or imported topic has its
+ * former settings, and those of `--config`. If its records are already past `retention.ms` or `retention.bytes`, that limit is
  * *lifted*: the topic gets the value −1, and the report says so. A limit that `--config` names is never lifted.
  */
 
 import type { Clock } from "../base/clock.ts";
 import { isRefusal, KafkaError } from "../base/errors.ts";
-import type { BrokerConfig } from "../config/broker_config.ts";
+import { BrokerConfig } from "../config/broker_config.ts";
 import {
   effectiveSettings,
   exactSetting,
   overridesConflict,
   overridesFromJson,
+  overridesToJson,
   parseOverrides,
   type TopicOverrides,
 } from "../config/topic_config.ts";
@@ -65,6 +66,22 @@ export class RestoredSettings {
     this.#wanted = new Map([...overridesFromJson(former).overrides, ...given]);
     const conflict = given.size > 0 ? overridesConflict(this.#wanted, brokers[0]) : null;
     if (conflict !== null) throw new KafkaError(conflict.errorCode, conflict.message);
+  }
+
+  /** For a topic that is imported while no broker runs. `overrides` must not leave `retention.ms` to the brokers. */
+  static ofImport(
+    { disk, clock }: Pick<RestoredSettingsOptions, "disk" | "clock">,
+    overrides: TopicOverrides,
+  ): RestoredSettings {
+    const former = overridesToJson(overrides);
+    return new RestoredSettings({
+      disk,
+      clock,
+      remote: undefined,
+      brokers: [BrokerConfig.of()],
+      former,
+      given: new Map(),
+    });
   }
 
   get overrides(): TopicOverrides {

@@ -10,6 +10,7 @@ import {
   type AclOperation,
   aclProblem,
   CLUSTER,
+  EVERY_USER,
   matchesAclFilter,
   operationCodes,
   parseCodeName,
@@ -18,6 +19,7 @@ import {
 import { AclStore } from "../../../lib/security/authorization/acl_store.ts";
 import { AclTable } from "../../../lib/security/authorization/acl_table.ts";
 import type { CommandContext } from "../../command_context.ts";
+import { requireConsent } from "../../consent.ts";
 import { type ExitCode, exitCode } from "../../exit.ts";
 import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
 import { withVolumeState } from "../volume_state.ts";
@@ -35,6 +37,7 @@ interface AclOptions extends ConnectedOptions {
   readonly operation?: string[];
   readonly host?: string;
   readonly deny?: true;
+  readonly yes?: true;
 }
 
 export async function add(context: CommandContext, user: string, permission: Acl["permission"], options: AclOptions) {
@@ -60,7 +63,20 @@ export async function list(context: CommandContext, user: string | undefined, op
 
 export async function remove(context: CommandContext, user: string, options: AclOptions) {
   const filters = filtersOf(options, { principal: principalOf(user), permission: options.deny ? "Deny" : "Allow" });
-  const removed = await withAcls(context, options, (source) => source.remove(filters));
+  const removed = await withAcls(context, options, async (source) => {
+    const isWildcard = ({ principal, name = WILDCARD }: AclFilter) => principal === EVERY_USER || name === WILDCARD;
+    if (options.yes || !filters.some(isWildcard)) return await source.remove(filters);
+    const doomed = (await source.list()).filter((acl) => filters.some((filter) => matchesAclFilter(filter, acl)));
+    if (doomed.length === 0) return [];
+    requireConsent(
+      context,
+      options,
+      `Remove ${counted(doomed.length, "ACL")}?`,
+      aclTable(doomed).trimEnd().split("\n"),
+    );
+    // Only what was listed goes, even if ACLs were added meanwhile.
+    return await source.remove(doomed);
+  });
   if (removed.length === 0) throw new CommandFailure("no ACL matches; see kaas acls list");
   printResult(context, options, removed, (acls) => `removed ${counted(acls.length, "ACL")}\n${aclTable(acls)}`);
 }

@@ -1,10 +1,11 @@
 /** Implements `kaas delete-records`. */
 
 import { deleteRecordsBefore, type RecordsToDelete } from "../../../lib/admin/operations/partitions.ts";
-import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
+import { UsageError } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
 import { LATEST } from "../../../lib/network/client/offsets.ts";
 import type { CommandContext } from "../../command_context.ts";
+import { requireConsent } from "../../consent.ts";
 import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
 import { topicsAndPartitions } from "../topic_arguments.ts";
 import { warnOfRemainingCopies } from "./snapshots_actions.ts";
@@ -28,11 +29,10 @@ export async function deleteRecords(context: CommandContext, options: DeleteReco
     const cuts = isByFile
       ? fileCuts
       : (await topicsAndPartitions(client, [topic!], "--topic")).map((key) => ({ ...key, offset }));
-    if (
-      options.yes !== true && !context.confirm(`Permanently delete records of ${counted(cuts.length, "partition")}?`)
-    ) {
-      throw new CommandFailure("nothing was deleted: confirm at the prompt or use --yes");
-    }
+    const doomed = cuts.map(({ topic, partition, offset }) =>
+      `${topic}/${partition}: ${offset === LATEST ? "all records" : `the records before offset ${offset}`}`
+    );
+    requireConsent(context, options, `Permanently delete records of ${counted(cuts.length, "partition")}?`, doomed);
     const { done, failure } = await deleteRecordsBefore(client, cuts);
     printResult(context, options, done, (done) =>
       done.length === 0 ? "" : table(

@@ -9,10 +9,11 @@ import {
   listSnapshots,
   snapshotSchedule,
 } from "../../../lib/admin/operations/snapshots.ts";
-import { CommandFailure } from "../../../lib/base/command_errors.ts";
+import { recoveryCopyLines } from "../../../lib/backup/snapshots/recovery_copies.ts";
 import { counted } from "../../../lib/base/counted.ts";
 import { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
 import type { CommandContext } from "../../command_context.ts";
+import { requireConsent } from "../../consent.ts";
 import { withProgress } from "../../progress_bar.ts";
 import { parseInterval } from "../../records/position.ts";
 import { sizeText, timeText } from "../../text_table.ts";
@@ -48,9 +49,7 @@ export async function deleteSnapshots(
   names: string[],
   options: ConnectedOptions & { readonly yes?: true | undefined },
 ): Promise<void> {
-  if (!options.yes && !context.confirm(`Permanently delete ${names.join(", ")}?`)) {
-    throw new CommandFailure("nothing was deleted: confirm at the prompt or use --yes");
-  }
+  requireConsent(context, options, `Permanently delete ${names.join(", ")}?`);
   const deleted: { id: string }[] = [];
   await withCluster(context, options, async (client) => {
     for (const name of names) deleted.push(await deleteSnapshot(client, name));
@@ -61,7 +60,12 @@ export async function deleteSnapshots(
 
 export async function schedule(
   context: CommandContext,
-  options: TopicsOptions & { readonly every?: string; readonly keep?: number; readonly off?: true },
+  options: TopicsOptions & {
+    readonly every?: string;
+    readonly keep?: number;
+    readonly off?: true;
+    readonly yes?: true;
+  },
 ): Promise<void> {
   const { every, keep, topics, off } = options;
   const changes = new Map<string, string>();
@@ -70,6 +74,11 @@ export async function schedule(
   if (keep !== undefined) changes.set("snapshot.retention.count", String(keep));
   if (topics !== undefined) changes.set("snapshot.topics", topics.join());
   const present = await withCluster(context, options, async (client) => {
+    if (keep !== undefined && !options.yes) {
+      const surplus = (await listSnapshots(client)).filter(({ kind }) => kind === "scheduled").slice(0, -keep);
+      const question = `Permanently delete ${counted(surplus.length, "snapshot")}?`;
+      if (surplus.length > 0) requireConsent(context, options, question, recoveryCopyLines(surplus, []));
+    }
     if (changes.size > 0) await alterConfigs(client, { type: ResourceType.broker, name: "" }, changes, false);
     return await snapshotSchedule(client);
   });
@@ -99,7 +108,7 @@ export async function warnOfRemainingCopies(
   terminal.err(
     `The last backup copy will be deleted from ${url} by ` +
       `${timeText(Date.now() + intervalMs + erasureMs)}${condition}.` +
-      "\n",
+      (url.startsWith("s3:") ? " A bucket with versioning keeps it until its own rules expire it.\n" : "\n"),
   );
   const others = [...new Set([...neededUrls, ...formerUrls, ...pins])];
   if (others.length > 0) terminal.err(`Until you delete them, these may keep a copy: ${others.join(" ")}\n`);

@@ -29,6 +29,7 @@ import { exists } from "../../../lib/volume/disk/exists.ts";
 import { keepOwnerOf, realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { STANDBY_FOLDER } from "../../../lib/volume/layout.ts";
 import type { CommandContext } from "../../command_context.ts";
+import { requireConsent } from "../../consent.ts";
 import { DIVERGED, jsonPrinter } from "../../records/json_lines.ts";
 import { parseInterval, parsePastTime } from "../../records/position.ts";
 import { timeText } from "../../text_table.ts";
@@ -57,7 +58,7 @@ type Options<Texts extends string, Flags extends string> =
 export async function standby(
   context: CommandContext,
   store: string,
-  options: Options<"healthListen" | "interval", "once" | "acceptDataLoss" | "hold">,
+  options: Options<"healthListen" | "interval", "once" | "acceptDataLoss" | "hold" | "yes">,
 ): Promise<void> {
   const { terminal, environment } = context;
   const intervalMs = parseInterval("--interval", options.interval!);
@@ -84,6 +85,7 @@ export async function standby(
       ...volume,
       url: store,
       acceptsLosses: options.acceptDataLoss ?? false,
+      requireConsent: (question, doomed) => requireConsent(context, options, question, doomed),
       requireStopped: () => requireSiteStopped(dataFolder),
     });
     return { url, follower: await Standby.open(volume, url) };
@@ -186,7 +188,7 @@ function withSwitch<T>(
     acceptsLosses: options.acceptDataLoss,
     verifies: options.verify,
     waitMs: parseInterval("--wait", options.wait!),
-    confirm: context.confirm,
+    requireConsent: (question: string) => requireConsent(context, options, question),
     ...options.yes && { confirmed: "all" as const },
   };
   return withStores(context, options, (_stores, progress, access) => run({ ...order, progress, access }));

@@ -3,6 +3,7 @@
 import { alterConfigs, describeConfigs, ResourceType } from "../../../lib/admin/operations/configs.ts";
 import { existingTopics, partitionsOf } from "../../../lib/admin/operations/partitions.ts";
 import { listDeletedTopics, purgeTopic } from "../../../lib/admin/operations/snapshots.ts";
+import { recoveryCopyLines } from "../../../lib/backup/snapshots/recovery_copies.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
 import { ErrorCode } from "../../../lib/base/errors.ts";
@@ -16,6 +17,7 @@ import { deleteTopicsRequest, deleteTopicsResponse } from "../../../lib/protocol
 import { listDeletedTopicsRequest } from "../../../lib/protocol/messages/snapshots.ts";
 import { ZERO_UUID } from "../../../lib/protocol/schema.ts";
 import type { CommandContext } from "../../command_context.ts";
+import { requireConsent } from "../../consent.ts";
 import { timeText } from "../../text_table.ts";
 import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
 import { changesOf } from "./configs_actions.ts";
@@ -188,13 +190,15 @@ export async function deleteTopics(
     readonly yes?: true | undefined;
   },
 ): Promise<void> {
-  if (
-    options.yes !== true &&
-    !context.confirm(`Delete ${names.join(", ")} and all records in it${options.purge ? ", for good" : ""}?`)
-  ) {
-    throw new CommandFailure("nothing was deleted: confirm at the prompt or use --yes");
-  }
   await withCluster(context, options, async (client) => {
+    const keepsTopics = await client.serves((await client.nodeIds())[0], listDeletedTopicsRequest);
+    const earlier = keepsTopics && options.purge ? await listDeletedTopics(client) : [];
+    requireConsent(
+      context,
+      options,
+      `Delete ${names.join(", ")} and all records in it${options.purge ? ", for good" : ""}?`,
+      recoveryCopyLines([], earlier.filter(({ name }) => names.includes(name))),
+    );
     const { responses } = await client.controller(deleteTopicsRequest, deleteTopicsResponse, {
       topics: names.map((name) => ({ name, topicId: ZERO_UUID })),
       topicNames: names,
@@ -202,7 +206,6 @@ export async function deleteTopics(
     });
     const done: { topic: string; expiresMs: number | null }[] = [];
     const failed = [];
-    const keepsTopics = await client.serves((await client.nodeIds())[0], listDeletedTopicsRequest);
     const kept = keepsTopics && !options.purge ? await listDeletedTopics(client) : [];
     for (const response of responses) {
       const topic = response.name ?? "";

@@ -9,6 +9,7 @@ import {
 } from "../../../lib/admin/operations/transactions.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import type { CommandContext } from "../../command_context.ts";
+import { requireConsent } from "../../consent.ts";
 import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
 import { topicsAndPartitions } from "../topic_arguments.ts";
 
@@ -74,9 +75,7 @@ export async function abort(
     throw new UsageError(["expected a transactional id, or --topic TOPIC:P and --start-offset N"]);
   }
   const what = id ?? `the transaction at offset ${startOffset} of ${topic}`;
-  if (options.yes !== true && !context.confirm(`Abort ${what}?`)) {
-    throw new CommandFailure("nothing was aborted: confirm at the prompt or use --yes");
-  }
+  requireConsent(context, options, `Abort ${what}?`);
   await withCluster(context, options, async (client) => {
     if (id !== undefined) await fenceProducer(client, id);
     else {

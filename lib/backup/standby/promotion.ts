@@ -33,7 +33,14 @@ import { findBackups } from "../catalog.ts";
 import type { History } from "../increments/history.ts";
 import { firstClaimOf } from "../ownership.ts";
 import { Mirror } from "../repository/mirror.ts";
-import { type Decision, isInLineage, type Promotion, timelineBegunBy, timelineOf } from "../repository/promotions.ts";
+import {
+  type Decision,
+  isInLineage,
+  ownerState,
+  type Promotion,
+  timelineBegunBy,
+  timelineOf,
+} from "../repository/promotions.ts";
 import { backupKey, REQUESTS_AT_ONCE } from "../repository/repository.ts";
 import { requireEmpty, restoreCluster, type RestoreOptions, type RestoreReport } from "../restore.ts";
 import type { RestoreSource } from "../restore_source.ts";
@@ -64,8 +71,10 @@ export interface PromotionOptions
   readonly waitMs: number;
   /** The confirmation prompts to skip, because the operator has agreed in advance. */
   readonly confirmed?: "all" | "all but stopping a site" | undefined;
-  /** Asks a person, and returns the answer. */
-  confirm(question: string): boolean;
+  /** The questions that a person has answered in an earlier attempt. */
+  readonly answered?: readonly Subject[];
+  /** Asks a person. @throws {CommandFailure} unless they agree */
+  requireConsent(question: string): void;
 }
 
 export interface PromotionReport extends RestoreReport {
@@ -139,13 +148,8 @@ export async function promote(options: PromotionOptions, first?: StandbyState): 
     if (error instanceof LateAnswer) return await promote({ ...options, waitMs: STEP_MS }, first);
     if (!(error instanceof Question)) throw error;
     // Prompt the operator only now that the attempt is cancelled. A running attempt could expire during the prompt.
-    if (!options.confirm(`${error.message} Go on?`)) {
-      const alternative = error.stopsSite ? ". For a second cluster beside it, use kaas restore --drill" : "";
-      throw new CommandFailure(
-        `${error.message} Nothing was changed: confirm at the prompt or use --yes${alternative}`,
-      );
-    }
-    return await promote({ ...options, confirmed: error.stopsSite ? "all" : "all but stopping a site" }, first);
+    options.requireConsent(`${error.message} Go on?`);
+    return await promote({ ...options, answered: [...options.answered ?? [], error.subject] }, first);
   }
 }
 
@@ -164,12 +168,17 @@ async function readState(volume: StandbyVolume): Promise<StandbyState> {
   throw new CommandFailure(`${volume.dataFolder} is not the folder of a standby`);
 }
 
+/** "stopping" is for an old site that may be running, and "retiring" for any other. */
+type Subject = "stopping" | "retiring" | "another folder" | "other promotions";
+
 /** A person has to agree before the promotion continues. */
 class Question extends Error {
-  constructor(message: string, readonly stopsSite = false) {
+  constructor(readonly subject: Subject, message: string) {
     super(message);
   }
 }
+
+const DRILL = "For a second cluster beside it, use --drill.";
 
 /** The old site answered after it was presumed dead. The promotion then starts over. */
 class LateAnswer extends Error {}
@@ -349,6 +358,11 @@ class Promoter {
     const mirror = new Mirror(options, mirrorFolder(options), true);
     const { stores, history, outage } = this.#sources = await Sources.open(options, folder.state, mirror);
     const number = this.#number = history.next;
+    const oldSite = ownerState(history.timelines.at(-1)?.heartbeat, clock.wallMs());
+    const retires =
+      `This retires the old site for good, so that its brokers cannot start again; ${oldSite.text}. ${DRILL}`;
+    // Ask before the backup is read. For a site that seems to run, the question depends on whether it answers.
+    if (oldSite.state !== "running") this.#require(new Question("retiring", retires));
     let attempt: SwitchAttempt;
     try {
       if (outage) throw outage;
@@ -356,12 +370,15 @@ class Promoter {
       await folder.save({ id, number });
       attempt = await SwitchAttempt.begin({ clock, stores, url, number, id });
     } catch (error) {
-      if (error instanceof StoreError) return await this.#withoutStore(error, mirror);
+      if (error instanceof StoreError) {
+        this.#require(new Question("retiring", retires));
+        return await this.#withoutStore(error, mirror);
+      }
       // Another promotion has taken this attempt number. Forget it, so that the cleanup does not cancel that promotion.
       if (error instanceof CommandFailure) await folder.save({ id });
       throw error;
     }
-    return await this.#switch(attempt).finally(() => attempt.close());
+    return await this.#switch(attempt, oldSite).finally(() => attempt.close());
   }
 
   async #cancelOther(timeline: number): Promise<void> {
@@ -369,7 +386,7 @@ class Promoter {
     if (decision?.id !== undefined) throw new CommandFailure("another standby has just been promoted");
   }
 
-  async #switch(attempt: SwitchAttempt): Promise<PromotionReport> {
+  async #switch(attempt: SwitchAttempt, oldSite: ReturnType<typeof ownerState>): Promise<PromotionReport> {
     const { acceptsLosses, waitMs, id, timeMs } = this.options;
     const sources = this.#sources;
     const ask = async (step: "prepare" | "stop", lost: readonly string[] = []) => {
@@ -387,7 +404,10 @@ class Promoter {
       isAlive = await attempt.isAnswered(BUSY_SITE_MS);
       if (!isAlive && await sources.hasNewIncrement(found)) {
         this.#require(
-          new Question("The old site does not answer, but still uploads records, which will be lost.", true),
+          new Question(
+            "stopping",
+            `The old site does not answer, but still uploads records, which will be lost. ${DRILL}`,
+          ),
         );
       }
     }
@@ -403,15 +423,24 @@ class Promoter {
     const isLatest = id === undefined && timeMs === undefined;
     if (isAlive) {
       const later = isLatest ? "" : ` That discards its changes after ${new Date(point.takenMs).toISOString()}.`;
-      this.#require(new Question(`The old site is running, and will be stopped permanently.${later}`, true));
+      this.#require(
+        new Question("stopping", `The old site is running, and will be stopped permanently.${later} ${DRILL}`),
+      );
+    } else if (oldSite.state === "running") {
+      const risk = "If it is only paused or cut off, it will be stopped permanently.";
+      this.#require(new Question("stopping", `The old site does not answer, but ${oldSite.text}. ${risk} ${DRILL}`));
     } else if (isUnstarted(found, point)) {
       this.#require(
-        new Question("Another folder has taken over, and has not reported yet. Its brokers will not start."),
+        new Question(
+          "another folder",
+          "Another folder has taken over, and has not reported yet. Its brokers will not start.",
+        ),
       );
     }
     if (!attempt.isConditional) {
       this.#require(
         new Question(
+          "other promotions",
           "The object store does not support conditional writes, so make sure that nobody else runs or cancels a " +
             "promotion now.",
         ),
@@ -448,8 +477,9 @@ class Promoter {
   }
 
   #require(question: Question): void {
-    const { confirmed } = this.options;
-    if (confirmed === undefined || (question.stopsSite && confirmed !== "all")) throw question;
+    const { confirmed, answered = [] } = this.options;
+    const isAgreed = confirmed === "all" || (confirmed !== undefined && question.subject !== "stopping");
+    if (!isAgreed && !answered.includes(question.subject)) throw question;
   }
 
   /** Restores the data folder, and saves the report in the standby's state (step 4). */

@@ -5,16 +5,17 @@ import { ACCEPT_DATA_LOSS } from "../../base/advice.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
 import { counted } from "../../base/counted.ts";
 import { refuseKafkaFolder } from "../../cluster/controller/startup_checks.ts";
+import { deletedTopicsIn } from "../../cluster/topics/deleted_topics.ts";
 import { idFile } from "../../cluster/topics/topic_store.ts";
 import { parseSegmentFileName, stemOfFile } from "../../partition_state.ts";
 import { type Disk, ignoreDiskError, ignoreGone } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
-import { listIfExists } from "../../volume/disk/list_if_exists.ts";
-import { CLUSTER_FOLDER, DELETED_FOLDER, STANDBY_FOLDER } from "../../volume/layout.ts";
+import { CLUSTER_FOLDER, STANDBY_FOLDER } from "../../volume/layout.ts";
 import { ownNames, removeOwnEntries, topicFolders } from "../../volume/own_entries.ts";
 import { isRepositoryName } from "../backup_state.ts";
 import { findBackups } from "../catalog.ts";
 import { mirroredPrefix } from "../repository/mirror.ts";
+import { recoveryCopyLines } from "../snapshots/recovery_copies.ts";
 import { isListed, SnapshotStore } from "../snapshots/snapshot_store.ts";
 import { StoreWork } from "../store_work.ts";
 import { OldSite, repositoryIn } from "./old_site.ts";
@@ -31,6 +32,8 @@ export interface StandbyFolderOptions extends StandbyVolume {
   readonly url: string;
   /** Whether the operator has agreed to discard data that exists only in this folder. */
   readonly acceptsLosses: boolean;
+  /** Asks a person. @param doomed a line for each thing that would go @throws {CommandFailure} unless they agree */
+  requireConsent(question: string, doomed: readonly string[]): void;
   /** @throws {CommandFailure} if a broker or controller is running on the folder */
   requireStopped(): Promise<unknown>;
 }
@@ -94,7 +97,6 @@ async function firstState(options: StandbyFolderOptions): Promise<StandbyState> 
     const site = await OldSite.open(options, options.url);
     await options.requireStopped();
     if (!options.acceptsLosses) await refuseLosses(options, site);
-    await reportRemovals(options);
     return { url: site.url, isRewinding: true, otherFolders: await site.otherFolders() };
   }
   if (names.length > 0) throw new CommandFailure(`${dataFolder} is not empty`);
@@ -115,23 +117,27 @@ async function refuseCopies({ disk, dataFolder }: StandbyVolume, own: readonly s
   }
 }
 
-async function refuseLosses({ dataFolder }: StandbyFolderOptions, site: OldSite): Promise<void> {
+/** Besides the diverged records and schemas, the old site has snapshots and deleted topics, which no backup includes. */
+async function refuseLosses(options: StandbyFolderOptions, site: OldSite): Promise<void> {
+  const { dataFolder } = options;
   const records = (await site.diverged()).reduce((sum, { records }) => sum + records, 0);
   const schemas = (await site.divergedSchemas()).lacking.length;
   const losses = [records > 0 && counted(records, "record"), schemas > 0 && counted(schemas, "schema")].filter(Boolean);
-  if (losses.length === 0) return;
-  throw new DivergedError(
-    `only ${dataFolder} has ${losses.join(", ")}; save what you need with "kaas diverged --data ${dataFolder} ` +
+  const snapshots = await new SnapshotStore({ ...options, folders: undefined }).list();
+  const copies = recoveryCopyLines(snapshots.filter(isListed), await deletedTopicsIn(options));
+  if (losses.length > 0) {
+    throw new DivergedError([
+      `only ${dataFolder} has ${losses.join(", ")}; save what you need with "kaas diverged --data ${dataFolder} ` +
       `--export FILE", and add ${ACCEPT_DATA_LOSS} to discard it`,
-  );
-}
-
-/** Warns that the old site's snapshots and deleted topics will be removed. No backup includes them. */
-async function reportRemovals(volume: StandbyVolume): Promise<void> {
-  const snapshots = (await new SnapshotStore({ ...volume, folders: undefined }).list()).filter(isListed).length;
-  const deletedTopics = (await listIfExists(volume.disk, `${volume.dataFolder}/${DELETED_FOLDER}`)).length;
-  if (snapshots + deletedTopics === 0) return;
-  volume.logger.warn("removing the snapshots and deleted topics of the old site", { snapshots, deletedTopics });
+      ...copies.map((line) => `That also removes the ${line}`),
+    ].join("\n"));
+  }
+  if (copies.length === 0) return;
+  try {
+    options.requireConsent("Permanently delete the old site's snapshots and deleted topics?", copies);
+  } catch (error) {
+    throw error instanceof CommandFailure ? new DivergedError(error.message) : error;
+  }
 }
 
 /**

@@ -71,14 +71,14 @@ export class DeletedTopics {
   /** Writes the record into the folder of a topic that is about to be deleted. */
   record(folder: string, topic: TopicDefinition): Promise<void> {
     const { disk, clock } = this.options;
-    return this.#recordIn(folder).write(unfenced(disk), { ...topic, deletedMs: clock.wallMs() });
+    return recordIn(disk, folder).write(unfenced(disk), { ...topic, deletedMs: clock.wallMs() });
   }
 
   /** Returns whether a folder is still to be kept. A person can save the files of a folder whose record is damaged. */
   async isKept(folder: string): Promise<boolean> {
     const { disk, clock } = this.options;
     if (this.retentionMs === 0) return false;
-    const file = this.#recordIn(folder);
+    const file = recordIn(disk, folder);
     await disk.refresh(folder).catch(ignoreGone);
     const { kind, value } = await file.read();
     return kind !== "missing" &&
@@ -88,7 +88,7 @@ export class DeletedTopics {
   /** Makes the deletion of the topic in `folder` final. */
   async forget(folder: string): Promise<void> {
     const { disk } = this.options;
-    await disk.remove(this.#recordIn(folder).path).then(() => disk.syncFolder(folder)).catch(ignoreGone);
+    await disk.remove(recordIn(disk, folder).path).then(() => disk.syncFolder(folder)).catch(ignoreGone);
   }
 
   /** Moves the folders of deletions that a crash has cut short to their place. The caller must not hold the lock. */
@@ -99,11 +99,7 @@ export class DeletedTopics {
   /** Returns the topics that have a record, oldest first. Their time may be up. */
   async list(): Promise<DeletedTopic[]> {
     await this.salvage().catch(ignoreDiskError);
-    const folder = `${this.options.dataFolder}/${DELETED_FOLDER}`;
-    const entries = (await listIfExists(this.options.disk, folder)).filter(({ isFolder }) => isFolder);
-    const read = (name: string) => this.#recordIn(`${folder}/${name}`).read().catch(ignoreGone);
-    const records = await mapLimited(entries, READ_AT_ONCE, ({ name }) => read(name));
-    return records.flatMap((record) => record?.value ?? []).sort((a, b) => a.deletedMs - b.deletedMs);
+    return await deletedTopicsIn(this.options);
   }
 
   /** Adds a file of offsets. @param id unique, and begins with the shard and epoch of the coordinator */
@@ -146,14 +142,25 @@ export class DeletedTopics {
     return new Set(entries.flatMap(({ name }) => /^\.commit-(\d+)$/.exec(name)?.[1] ?? []).map(Number));
   }
 
-  #recordIn(folder: string): JsonFile<DeletedTopic> {
-    return new JsonFile(this.options.disk, `${folder}/.deletion.json`, deletion.parse, { hasInt64: true });
-  }
-
   #offsetsFile(topic: TopicIdentity, name: string) {
     const options = { hasInt64: true, isCompact: true };
     return new JsonFile(this.options.disk, `${this.folderOf(topic)}/${name}`, savedOffsets.parse, options);
   }
+}
+
+/** Like {@link DeletedTopics.list}, but changes nothing. @throws {DiskError} */
+export async function deletedTopicsIn(
+  { disk, dataFolder }: Pick<DeletedTopicsOptions, "disk" | "dataFolder">,
+): Promise<DeletedTopic[]> {
+  const folder = `${dataFolder}/${DELETED_FOLDER}`;
+  const entries = (await listIfExists(disk, folder)).filter(({ isFolder }) => isFolder);
+  const read = (name: string) => recordIn(disk, `${folder}/${name}`).read().catch(ignoreGone);
+  const records = await mapLimited(entries, READ_AT_ONCE, ({ name }) => read(name));
+  return records.flatMap((record) => record?.value ?? []).sort((a, b) => a.deletedMs - b.deletedMs);
+}
+
+function recordIn(disk: Disk, folder: string): JsonFile<DeletedTopic> {
+  return new JsonFile(disk, `${folder}/.deletion.json`, deletion.parse, { hasInt64: true });
 }
 
 /** Returns a topic's folder name in `.deleted`: as much of its name as fits, plus its id. */

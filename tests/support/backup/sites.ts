@@ -102,7 +102,8 @@ export function promotionOptions(dataFolder: string, disk: Disk = realDisk): Pro
     access: { environment: {}, timeoutMs: 60_000, sizes: FULL_SIZES.stores },
     progress: new SharedProgress(),
     waitMs: 0,
-    confirm: () => false,
+    confirmed: "all",
+    requireConsent: assert.fail,
   };
 }
 

@@ -104,37 +104,23 @@ async function startOffsetsIn({ running, shareGroups }: Target, groupId: string)
   return new Map(positions.map((one) => [positionKey(groupId, one), one.offset]));
 }
 
-/**
- * Finds the groups that have yet to read records which kaas will not get, or will soon delete. Retention deletes whole
- * segments, and those of a copy have other boundaries, so expired records may go earlier than at the source.
- */
+/** Finds the groups that have yet to read records which `--since` leaves out. */
 async function overtakenGroups({ options, plan, watch: { after } }: Sides): Promise<Finding[]> {
-  const { source: { client }, sinceMs, clock } = options;
-  const groupsBefore = async (timeMs: number, topics: ReadonlySet<string>) => {
-    const offsets = after.groups.flatMap(({ groupId, offsets }) =>
-      offsets.filter(({ topic }) => topics.has(topic)).map((one) => ({ ...one, groupId }))
-    );
-    const byPartition = [...Map.groupBy(offsets, partitionKey).values()];
-    const firsts = await offsetsAt(client.leaders(), byPartition.map(([one]) => one), timeMs);
-    const behind = byPartition.flatMap((own, at) => {
-      const { startOffset, endOffset } = after.bounds.get(partitionKey(own[0]))!;
-      const first = firsts[at] < 0 ? endOffset : firsts[at];
-      return own.filter(({ offset, lag }) => lag !== 0 && offset < first && startOffset < first);
-    });
-    return [...new Set(behind.map(({ groupId, topic }) => `group ${groupId} has yet to read records of ${topic}`))];
-  };
+  const { source: { client }, sinceMs } = options;
+  if (sinceMs === null) return [];
   const pending = new Set(plan.topics.map(({ topic }) => topic).filter((topic) => plan.settings.has(topic)));
-  const skipping = sinceMs === null ? [] : await groupsBefore(sinceMs, pending);
-  const found = findings("risk", skipping.map((text) => `the ${text} that --since leaves out`));
-  const byRetention = Map.groupBy(pending, (topic) => {
-    const { deletes, retentionMs } = logConfigFor(plan.settings.get(topic)!);
-    return deletes && retentionMs >= 0 ? retentionMs : Infinity;
+  const offsets = after.groups.flatMap(({ groupId, offsets }) =>
+    offsets.filter(({ topic }) => pending.has(topic)).map((one) => ({ ...one, groupId }))
+  );
+  const byPartition = [...Map.groupBy(offsets, partitionKey).values()];
+  const firsts = await offsetsAt(client.leaders(), byPartition.map(([one]) => one), sinceMs);
+  const behind = byPartition.flatMap((own, at) => {
+    const { startOffset, endOffset } = after.bounds.get(partitionKey(own[0]))!;
+    const first = firsts[at] < 0 ? endOffset : firsts[at];
+    return own.filter(({ offset, lag }) => lag !== 0 && offset < first && startOffset < first);
   });
-  for (const [retentionMs, topics] of byRetention) {
-    const expiredMs = Math.floor(clock.wallMs() - retentionMs);
-    for (const text of expiredMs > 0 ? await groupsBefore(expiredMs, new Set(topics)) : []) {
-      found.push({ kind: "note", text: `The ${text} that are past their retention. kaas may delete those at once.` });
-    }
-  }
-  return found;
+  const texts = behind.map(({ groupId, topic }) =>
+    `the group ${groupId} has yet to read records of ${topic} that --since leaves out`
+  );
+  return findings("risk", [...new Set(texts)]);
 }

@@ -5,7 +5,7 @@
 
 import { topicEpochs } from "../../../backup/generation.ts";
 import { PreparedTopic } from "../../../backup/prepared_topic.ts";
-import { parseGiven } from "../../../backup/restored_settings.ts";
+import { parseGiven, RestoredSettings } from "../../../backup/restored_settings.ts";
 import { mapLimited } from "../../../base/async/map_limited.ts";
 import type { Random } from "../../../base/clock.ts";
 import { isRefusal } from "../../../base/errors.ts";
@@ -93,11 +93,13 @@ async function publishOnVolume(options: TargetOptions, names: readonly string[],
     const prepared = await PreparedTopic.read(disk, dataFolder, name);
     const { logs, replicationFactor, configs, offsets } = prepared.content;
     const overrides = parseGiven(configs);
+    const settings = RestoredSettings.ofImport(options, overrides);
     const shareGroups = new Set(logs.flatMap(({ shares }) => shares.map(({ groupId }) => groupId)));
     const content = {
-      overrides: () => overrides,
+      overrides: () => settings.overrides,
       async write(partition: number, directory: string) {
         await prepared.write(partition, directory, { epochAfter, nowMs: clock.wallMs() });
+        await settings.protect(directory);
       },
       async beforeCommit(topicId: string) {
         await journals.commit({ name, topicId }, offsets);

@@ -34,7 +34,13 @@ async function topicNotes({ options: { disk, dataFolder }, plan }: Sides): Promi
     if (!plan.published.has(topic)) return notes;
     const { overrides } = overridesFromJson((await configFile(disk, `${dataFolder}/${topic}`).read()).value ?? {});
     for (const [name, value] of parseGiven(configs)) {
-      notes.push(...difference(`${name} of the topic ${topic}`, String(value), overrides.get(name)?.toString()));
+      const own = overrides.get(name);
+      const remedy = name.startsWith("retention.") && own === -1
+        ? ` Once the imported records may be deleted:\n  kaas topics alter ${topic} --config ${name}=${value}`
+        : "";
+      notes.push(
+        ...difference(`${name} of the topic ${topic}`, String(value), own?.toString()).map((text) => text + remedy),
+      );
     }
     return notes;
   });

@@ -4,10 +4,13 @@
  * Invariants:
  * - Kafka's folders are only read.
  * - A topic is imported with all its partitions or not at all, and the report names what is missing.
+ * - What the folders do not tell is not guessed: a topic whose retention is unknown keeps its records.
  * - No broker starts on the data folder before everything in it is durable.
  */
 
-import type { Clock, Random } from "../../../base/clock.ts";
+import { RestoredSettings, type RetentionReport } from "../../../backup/restored_settings.ts";
+import type { Random } from "../../../base/clock.ts";
+import { counted } from "../../../base/counted.ts";
 import { isRefusal } from "../../../base/errors.ts";
 import { silentLogger } from "../../../base/observability/logger.ts";
 import { refuseKafkaFolder } from "../../../cluster/controller/startup_checks.ts";
@@ -30,33 +33,44 @@ import {
   type TopicOverrides,
 } from "../../../config/topic_config.ts";
 import { brokerSynonyms } from "../../../config/topic_settings.ts";
+import { AclStore } from "../../../security/authorization/acl_store.ts";
+import { aclFromWire } from "../../../security/authorization/acl_wire.ts";
 import { logConfigOf } from "../../../storage/log/log_config.ts";
 import { temporaryPath } from "../../../volume/disk/atomic_replace.ts";
 import { createClaim } from "../../../volume/disk/claim.ts";
-import type { Disk } from "../../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../../volume/disk/durable_folder.ts";
 import { unfitNames, unfitNameText } from "../../../volume/disk/unfit_names.ts";
-import { clusterFolderOf, UNFINISHED_IMPORT } from "../../../volume/layout.ts";
+import { clusterFolderOf, clusterPath, UNFINISHED_IMPORT } from "../../../volume/layout.ts";
 import { ownNames, refuseTakenNames } from "../../../volume/own_entries.ts";
+import type { StateOptions } from "../../../volume/state/state_file.ts";
+import { storedAcls } from "../../operations/acls.ts";
 import { GroupJournals } from "../group_journals.ts";
 import { ImportError, type ImportReport } from "../outcome.ts";
 import { type Commit, committingProducers, readCommits } from "./coordinator_state.ts";
 import { endOf, type LogReadContext, newestReplica, type ReplicaEnd } from "./kafka_log.ts";
-import { type KafkaTopic, KraftMetadata } from "./kraft_metadata.ts";
+import { type KafkaTopic, KraftMetadata, SCRAM_USERS } from "./kraft_metadata.ts";
 import { type LogFolder, readLogFolder, type Replica } from "./log_folders.ts";
 import { copyPartition } from "./partition_copy.ts";
 
-export interface ImportOptions {
-  readonly disk: Disk;
-  readonly clock: Clock;
+export interface ImportOptions extends StateOptions {
   readonly random: Random;
   readonly sources: readonly string[];
   /** Must be empty or missing. */
   readonly dataFolder: string;
   /** Whether to read the folders of brokers that did not shut down cleanly. */
   readonly allowsUnclean: boolean;
+  /** Whether to leave the ACLs out, and let a broker without an authorizer serve the topics. */
+  readonly mayServeOpenly: boolean;
   /** Called once with the bytes to copy. Returns what is called as they are copied. */
   onStart(totalBytes: number): (bytes: number, topic: string) => void;
+}
+
+export interface FolderImportReport extends ImportReport {
+  /** Whether a broker needs an authorizer to start. */
+  isSecured: boolean;
+  /** The topics whose retention time was in Kafka's `server.properties`, and is now unlimited. */
+  readonly unlimited: string[];
+  readonly retention: { readonly topic: string; readonly retention: RetentionReport }[];
 }
 
 /**
@@ -64,7 +78,7 @@ export interface ImportOptions {
  * @throws {ImportError} if the folders cannot be imported; nothing has been written then
  * @throws {DiskError}
  */
-export async function importFolders(options: ImportOptions): Promise<ImportReport> {
+export async function importFolders(options: ImportOptions): Promise<FolderImportReport> {
   const { disk, sources } = options;
   await assertEmpty(options);
   const folders = await Array.fromAsync(sources, (path) => readLogFolder(disk, path));
@@ -85,7 +99,15 @@ async function assertEmpty({ disk, dataFolder }: ImportOptions, marker?: string)
 }
 
 class Import {
-  readonly #report: ImportReport = { topics: [], groups: 0, missing: [], notes: [] };
+  readonly #report: FolderImportReport = {
+    topics: [],
+    groups: 0,
+    missing: [],
+    notes: [],
+    isSecured: false,
+    unlimited: [],
+    retention: [],
+  };
   readonly #readContext: LogReadContext;
   /** By topic. */
   readonly #replicas: Map<string, Replica[]>;
@@ -100,7 +122,7 @@ class Import {
     this.#replicas = Map.groupBy(folders.flatMap(({ replicas }) => replicas), ({ topic }) => topic);
   }
 
-  async run(clusterId: string | undefined): Promise<ImportReport> {
+  async run(clusterId: string | undefined): Promise<FolderImportReport> {
     const { disk, dataFolder } = this.options;
     const topics = await this.#findTopics();
     const logs = new Map<string, Replica[]>();
@@ -127,6 +149,7 @@ class Import {
     await makeDurableFolder(disk, clusterFolderOf(dataFolder));
     const { random } = this.options;
     await clusterIdOf({ disk, random, logger: silentLogger, clusterFolder: clusterFolderOf(dataFolder) }, clusterId);
+    await this.#protect();
     const copied = topics.filter(({ name }) => logs.has(name) && !isInternalTopic(name));
     const advance = this.options.onStart(bytesOf(copied.flatMap(({ name }) => logs.get(name)!)));
     const unfit = await unfitNames(disk, temporaryPath(disk, `${dataFolder}/names`), copied.map(({ name }) => name));
@@ -143,6 +166,27 @@ class Import {
     await disk.remove(marker);
     await disk.syncFolder(dataFolder);
     return this.#report;
+  }
+
+  /** Copies the ACLs, and keeps a broker without an authorizer from serving a cluster that had ACLs or users. */
+  async #protect(): Promise<void> {
+    const { disk, dataFolder, mayServeOpenly } = this.options;
+    const found = [...this.#metadata?.acls.values() ?? []];
+    if (found.length === 0 && !this.#metadata?.others.has(SCRAM_USERS)) return;
+    if (mayServeOpenly) return this.#readContext.note("The source is secured, and its ACLs are left out.");
+    await makeDurableFolder(disk, clusterPath(dataFolder, "secure"));
+    this.#report.isSecured = true;
+    const acls = found.flatMap((wire) => {
+      const acl = aclFromWire(wire);
+      if (acl === null) {
+        this.#report.missing.push(`An ACL of an unknown kind was not imported: ${JSON.stringify(wire)}.`);
+      }
+      return acl ?? [];
+    });
+    if (acls.length > 0) await storedAcls(await AclStore.load(this.options)).create(acls);
+    this.#readContext.note(
+      `Added ${counted(acls.length, "ACL")}. kaas must start with --secure, or with an authorizer.`,
+    );
   }
 
   async #attempt(what: string, work: () => Promise<unknown>): Promise<void> {
@@ -268,7 +312,11 @@ class Import {
   async #copy({ name, topicId, partitions }: KafkaTopic, logs: readonly Replica[], onCopied: (bytes: number) => void) {
     const { disk, clock, dataFolder } = this.options;
     const folder = `${dataFolder}/${name}`;
-    const overrides = this.#metadata === null ? KEEP_RECORDS : this.#overridesOf(name, this.#metadata);
+    const known = this.#metadata === null ? KEEP_RECORDS : this.#overridesOf(name, this.#metadata);
+    const isUnlimited = !known.has("retention.ms") &&
+      effectiveSettings(known, BrokerConfig.of())["cleanup.policy"].includes("delete");
+    const overrides: TopicOverrides = isUnlimited ? new Map([...known, ["retention.ms", -1]]) : known;
+    const settings = RestoredSettings.ofImport(this.options, overrides);
     const config = logConfigOf(effectiveSettings(overrides, BrokerConfig.of()), BrokerConfig.of());
     const copyContext = { ...this.#readContext, clock, config, committing: this.#committing, onCopied };
     try {
@@ -281,13 +329,16 @@ class Import {
             `${folder}/${index}`,
           );
         });
+        await settings.protect(`${folder}/${index}`);
       }
     } catch (error) {
       if (error instanceof ImportError) await disk.remove(folder, { recursive: true });
       throw error;
     }
     const { replicationFactor } = partitions[0];
-    await writeTopicFiles(disk, folder, { topicId, replicationFactor, config: overridesToJson(overrides) });
+    await writeTopicFiles(disk, folder, { topicId, replicationFactor, config: overridesToJson(settings.overrides) });
+    if (isUnlimited) this.#report.unlimited.push(name);
+    this.#report.retention.push({ topic: name, retention: settings.retention });
     this.#report.topics.push({ topic: name, partitions: logs.length, bytes: bytesOf(logs) });
   }
 

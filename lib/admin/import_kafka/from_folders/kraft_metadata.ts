@@ -1,14 +1,17 @@
-/** Replays Kafka's metadata log (KIP-631), from its newest snapshot on, for topics and their settings. */
+/** Replays Kafka's metadata log (KIP-631), from its newest snapshot on, for topics, their settings, and ACLs. */
 
 import type { Message } from "../../../protocol/schema.ts";
+import type { WireAcl } from "../../../security/authorization/acl_wire.ts";
 import { ImportError } from "../outcome.ts";
 import { batchesOfFile, batchesOfReplica, dataRecords, type LogReadContext } from "./kafka_log.ts";
 import type { Replica } from "./log_folders.ts";
 import {
+  aclRecord,
   configRecord,
   decodeRecord,
   partitionChangeRecord,
   partitionRecord,
+  removeAclRecord,
   removeTopicRecord,
   SAME_LEADER,
   topicRecord,
@@ -22,8 +25,9 @@ export interface KafkaTopic {
   readonly partitions: { replicationFactor: number; leaderEpoch: number; lastLeader: number }[];
 }
 
-const Type = { topic: 2, partition: 3, config: 4, partitionChange: 5, removeTopic: 9 } as const;
-const otherTypes = new Map([[10, "delegation tokens"], [11, "SCRAM users"], [14, "quotas"], [18, "ACLs"]]);
+const Type = { topic: 2, partition: 3, config: 4, partitionChange: 5, removeTopic: 9, acl: 18, removeAcl: 19 } as const;
+export const SCRAM_USERS = "SCRAM users";
+const otherTypes = new Map([[10, "delegation tokens"], [11, SCRAM_USERS], [14, "quotas"]]);
 const Resource = { topic: 2, broker: 4 } as const;
 
 /** The state at the end of the log. */
@@ -32,6 +36,8 @@ export class KraftMetadata {
   readonly topics = new Map<string, KafkaTopic>();
   /** The ids of the topics that were deleted since the snapshot. */
   readonly deleted: string[] = [];
+  /** By id. */
+  readonly acls = new Map<string, WireAcl>();
   /** The kinds of state in the log that are not imported. */
   readonly others = new Set<string>();
   readonly #settings = new Map<string, Map<string, string>>();
@@ -97,6 +103,11 @@ export class KraftMetadata {
       if (value === null) this.#settingsOf(resourceType, resource).delete(name);
       else this.#settingsOf(resourceType, resource).set(name, value);
       if (resourceType !== Resource.topic && resource !== "") this.others.add("settings of single brokers or groups");
+    } else if (type === Type.acl) {
+      const { id, ...acl } = read(aclRecord);
+      this.acls.set(id, acl);
+    } else if (type === Type.removeAcl) {
+      this.acls.delete(read(removeAclRecord).id);
     } else if (otherTypes.has(type)) this.others.add(otherTypes.get(type)!);
   }
 

@@ -64,6 +64,19 @@ export const configRecord = recordSchema("ConfigRecord", "0", "0+", {
   value: string().nullable(),
 });
 
+export const aclRecord = recordSchema("AccessControlEntryRecord", "0", "0+", {
+  id: uuid(),
+  resourceType: int8(),
+  resourceName: string(),
+  patternType: int8(),
+  principal: string(),
+  host: string(),
+  operation: int8(),
+  permissionType: int8(),
+});
+
+export const removeAclRecord = recordSchema("RemoveAccessControlEntryRecord", "0", "0+", { id: uuid() });
+
 export const commitKey = recordSchema("OffsetCommitKey", "0-1", "none", {
   groupId: string(),
   topic: string(),

@@ -7,6 +7,7 @@
  * - a user-created resource overrides changes by clients and recreates a missing topic;
  * - a resource generated for a client's topic (label `kaas.dev/managed-by`) mirrors the topic unless it has an
  *   unapplied edit, and is deleted with the topic;
+ * - adopting a topic deletes none of its records; see `kept_settings.ts`;
  * - the partition count never decreases.
  */
 
@@ -22,7 +23,8 @@ import {
   settingTexts,
   type TopicPolicy,
 } from "../shared/kinds.ts";
-import type { ManagedTopic, Settings, TopicRefusal } from "./topic_admin.ts";
+import { keptSettings } from "./kept_settings.ts";
+import type { KeptSettings, ManagedTopic, Settings, TopicRefusal } from "./topic_admin.ts";
 
 /** The next reconciliation step. */
 export type TopicAction =
@@ -48,6 +50,8 @@ export interface TopicChanges {
   readonly topicName: string;
   /** Whether the topic belongs to this resource. */
   readonly isOwner: boolean;
+  /** The settings that the topic keeps against the spec; absent if the two were not compared. */
+  readonly kept?: KeptSettings;
 }
 
 export interface TopicPlanInput {
@@ -59,6 +63,8 @@ export interface TopicPlanInput {
   readonly ownId: string | undefined;
   /** The topic with that name on the volume, if any. */
   readonly topic: ManagedTopic | null;
+  /** What the topic's folder records. */
+  readonly kept?: KeptSettings | undefined;
   /** See `TopicAdmin`. */
   canonical(config: Settings): Settings | TopicRefusal;
 }
@@ -119,15 +125,27 @@ export function planTopicResource(input: TopicPlanInput): TopicChanges {
     return plan(isSame ? { kind: "settled" } : { kind: "follow", spec: followed });
   }
   if (isRefused) return plan({ kind: "settled" }, notReady(wanted.reason, wanted.message));
+  const kept = keptSettings(input.kept, topic.config, wanted ?? new Map());
+  const keeping = (action: TopicAction, ready?: ConditionStatus) => ({ ...plan(action, ready), kept });
   if (spec.partitions !== undefined && spec.partitions > topic.partitionCount) {
-    return plan({ kind: "grow", topic, partitions: spec.partitions });
+    return keeping({ kind: "grow", topic, partitions: spec.partitions });
   }
   if (spec.partitions !== undefined && spec.partitions < topic.partitionCount) {
     const problem = `topic ${topicName} has ${topic.partitionCount} partitions; it cannot have fewer`;
-    return plan({ kind: "settled" }, notReady("PartitionsCannotShrink", problem));
+    return keeping({ kind: "settled" }, notReady("PartitionsCannotShrink", problem));
   }
-  if (wanted !== null && !sameSettings(wanted, topic.config)) return plan({ kind: "configure", topic, config: wanted });
-  return plan({ kind: "settled" });
+  if (wanted === null) return keeping({ kind: "settled" });
+  const own = Object.entries(kept).map(([name, { value }]) => [name, value] as const);
+  const config = new Map([...wanted, ...own]);
+  const ready = own.length === 0 ? isReady : {
+    ...isReady,
+    message: `${isReady.message}, but keeps ${own.map((entry) => entry.join("=")).join(", ")} to protect the records ` +
+      "that it came with; change such a setting on the topic or in the spec to end that",
+  };
+  return keeping(
+    sameSettings(config, topic.config) ? { kind: "settled" } : { kind: "configure", topic, config },
+    ready,
+  );
 }
 
 const isReady: ConditionStatus = {

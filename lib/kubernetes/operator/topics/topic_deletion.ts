@@ -17,7 +17,7 @@ import {
 } from "../shared/kinds.ts";
 import type { OperatorContext } from "../shared/operator_context.ts";
 import { emitEvent } from "../shared/reporting.ts";
-import type { ManagedTopic, TopicAdmin, TopicIdentity } from "./topic_admin.ts";
+import type { KeptSettings, ManagedTopic, TopicAdmin, TopicIdentity } from "./topic_admin.ts";
 import { resourceForTopic, topicNameOf } from "./topic_changes.ts";
 
 /** Returns Delete if at least one source says so, and none says anything else. */
@@ -41,9 +41,10 @@ export class TopicDeletion {
   /**
    * Durably records that `resource` owns `topic`, and returns the policy in force. Only the resource or a KafkaCluster
    * can lift a recorded Retain.
+   * @param keeping replaces the recorded settings that the topic keeps against the spec
    * @throws {DiskError}
    */
-  async claim(resource: KubeObject, topic: TopicIdentity): Promise<DeletionPolicy> {
+  async claim(resource: KubeObject, topic: TopicIdentity, keeping?: KeptSettings): Promise<DeletionPolicy> {
     const before = await this.topics.ownership(topic);
     const { deletionPolicy: general, isFromCluster } = this.policy();
     const recorded = isFromCluster ? [] : [before?.deletionPolicy, statusOf(resource).deletionPolicy];
@@ -51,9 +52,10 @@ export class TopicDeletion {
     // The deletion of a paused resource does not count, even if no controller sees that deletion.
     const owner = suspensionOf(resource) === null ? resource.metadata.uid ?? null : null;
     const isExplicit = ownPolicy(resource) !== undefined;
-    if (before?.owner !== owner || before.deletionPolicy !== deletionPolicy || before.isExplicit !== isExplicit) {
-      await this.topics.setOwnership(topic, { owner, deletionPolicy, isExplicit });
-    }
+    const kept = keeping ?? before?.kept;
+    const isSame = before?.owner === owner && before.deletionPolicy === deletionPolicy &&
+      before.isExplicit === isExplicit && JSON.stringify(before.kept) === JSON.stringify(kept);
+    if (!isSame) await this.topics.setOwnership(topic, { owner, deletionPolicy, isExplicit, kept });
     return deletionPolicy;
   }
 

@@ -212,7 +212,13 @@ export class BackupWorld {
   }
 
   #promotion(dataFolder: string): PromotionOptions {
-    return { ...this.#volume(dataFolder), progress: new SharedProgress(), waitMs: 0, confirm: () => false };
+    return {
+      ...this.#volume(dataFolder),
+      progress: new SharedProgress(),
+      waitMs: 0,
+      confirmed: "all",
+      requireConsent: assert.fail,
+    };
   }
 
   #volume(dataFolder: string): StandbyVolume {

@@ -1,0 +1,21 @@
+/** The one place where a command asks before it does what cannot be undone. */
+
+import { CommandFailure } from "../lib/base/command_errors.ts";
+import type { CommandContext } from "./command_context.ts";
+
+/**
+ * Returns if `--yes` was given, or the person at the terminal agrees.
+ * @param doomed a line for each thing that would go, unless the command line names it.
+ * @throws {CommandFailure}
+ */
+export function requireConsent(
+  { terminal, confirm }: Pick<CommandContext, "terminal" | "confirm">,
+  { yes }: { readonly yes?: boolean | undefined },
+  question: string,
+  doomed: readonly string[] = [],
+): void {
+  if (yes) return;
+  for (const line of doomed) terminal.err(`${line}\n`);
+  if (confirm(question)) return;
+  throw new CommandFailure(`${question} Nothing was changed: confirm at the prompt or use --yes`);
+}
