@@ -1,7 +1,7 @@
 /**
  * **Records that come back do not expire as a side effect.** A restored, cloned, undeleted or imported topic has its
- * former settings, and those of `--config`. If its records are already past `retention.ms` or `retention.bytes`, that limit is
- * *lifted*: the topic gets the value −1, and the report says so. A limit that `--config` names is never lifted.
+ * former settings, and those of `--config`. If its records are already past `retention.ms` or `retention.bytes`, that
+ * limit is *lifted*: the topic gets the value −1, and the report says so. A limit that `--config` names is never lifted.
  */
 
 import type { Clock } from "../base/clock.ts";

@@ -37,6 +37,7 @@ import { DamagedFileError } from "../../../lib/volume/disk/json_file.ts";
 import { memoryLimit } from "../../../lib/volume/disk/machine.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import type { CommandContext } from "../../command_context.ts";
+import { requireConsent } from "../../consent.ts";
 import { ProgressBar, withProgress } from "../../progress_bar.ts";
 import { sizeText, timeText } from "../../text_table.ts";
 import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
@@ -150,9 +151,7 @@ export async function remove(
         [`${url} is still needed:`, ...listOf(needs), `Add ${ACCEPT_DATA_LOSS} to delete it`].join("\n"),
       );
     }
-    if (!yes && !context.confirm(`Permanently delete ${url} and all backups in it?`)) {
-      throw new CommandFailure("nothing was deleted: confirm at the prompt or use --yes");
-    }
+    requireConsent(context, { yes }, `Permanently delete ${url} and all backups in it?`);
     await deleteRepository(stores, url);
   });
   context.terminal.out(`${url} was deleted\n`);

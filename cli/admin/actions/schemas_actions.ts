@@ -9,6 +9,7 @@ import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts"
 import { counted } from "../../../lib/base/counted.ts";
 import { ignoreMissing, type Reference, type RegisteredSchema } from "../../../lib/registry/api.ts";
 import type { CommandContext } from "../../command_context.ts";
+import { requireConsent } from "../../consent.ts";
 import { printable } from "../../terminal.ts";
 import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
 import { askPassword } from "../login.ts";
@@ -120,11 +121,7 @@ export async function deleteSchemas(
   const { subject, version, permanent } = options;
   const what = `${version === undefined ? "all versions" : `version ${version}`} of ${subject}`;
   const path = restPath`/subjects/${subject}` + (version === undefined ? "" : `/versions/${version}`);
-  if (
-    !options.yes && !context.confirm(`Delete ${what}${permanent ? ", so that their records cannot be decoded" : ""}?`)
-  ) {
-    throw new CommandFailure("nothing was deleted; confirm with --yes");
-  }
+  requireConsent(context, options, `Delete ${what}${permanent ? ", so that their records cannot be decoded" : ""}?`);
   const deleted = await withRegistry(context, options, async (registry) => {
     if (permanent) await registry.call("DELETE", path).catch(ignoreMissing);
     return await registry.call<number | number[]>("DELETE", `${path}?permanent=${permanent ?? false}`);

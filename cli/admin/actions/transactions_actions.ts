@@ -7,7 +7,7 @@ import {
   fenceProducer,
   listTransactions,
 } from "../../../lib/admin/operations/transactions.ts";
-import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
+import { UsageError } from "../../../lib/base/command_errors.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { requireConsent } from "../../consent.ts";
 import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { importFolders } from "../../../lib/admin/import_kafka/from_folders/import_folders.ts";
-import { systemClock, systemRandom } from "../../../lib/base/clock.ts";
+import { systemClock } from "../../../lib/base/clock.ts";
 import { silentLogger } from "../../../lib/base/observability/logger.ts";
 import { startBroker } from "../../../lib/broker/start_broker.ts";
 import { BrokerConfig } from "../../../lib/config/broker_config.ts";
@@ -10,6 +10,7 @@ import { baseOffset, nextOffset, recordsCount } from "../../../lib/protocol/reco
 import { concatenate } from "../../../lib/protocol/records/concatenate.ts";
 import { type BatchInput, buildBatch } from "../../../lib/protocol/records/record.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
+import { stateOptions } from "../../support/brokers/cluster_state.ts";
 import { WireBroker } from "../../support/brokers/wire_broker.ts";
 import { type Ran, run } from "../../support/processes/command_line.ts";
 import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
@@ -151,11 +152,13 @@ Deno.test("An import completes a commit that Kafka had decided, and aborts other
   assert.deepEqual([lastStableOffset, abortedTransactions], [4, [{ producerId: 8, firstOffset: 1 }]]);
 });
 
+const NO_SOURCES = { sources: [], allowsUnclean: false, mayServeOpenly: false };
+
 Deno.test("No broker starts on an import that was interrupted", async () => {
   using folder = temporaryFolder();
   const onStart = () => assert.fail("interrupted");
-  const options = { disk: realDisk, clock: systemClock, random: systemRandom, sources: [], allowsUnclean: false };
-  await assert.rejects(importFolders({ ...options, dataFolder: folder.path, onStart }), /interrupted/);
+  const state = stateOptions({ disk: realDisk, clock: systemClock, dataFolder: folder.path });
+  await assert.rejects(importFolders({ ...state, ...NO_SOURCES, onStart }), /interrupted/);
   const config = BrokerConfig.of({ "log.dir": folder.path, listeners: "A://127.0.0.1:0" });
   await assert.rejects(startBroker(config, silentLogger), /has not finished/);
 });
@@ -166,7 +169,7 @@ Deno.test("A log directory import fails and adds no file if a broker starts on t
   const disk = new HookedDisk();
   disk.hook = (operation) =>
     operation === "makeFolder" ? Deno.mkdir(`${folder}/__cluster`, { recursive: true }) : undefined;
-  const options = { disk, clock: systemClock, random: systemRandom, sources: [], allowsUnclean: false };
-  await assert.rejects(importFolders({ ...options, dataFolder: folder, onStart: () => () => {} }), /is not empty/);
+  const state = stateOptions({ disk, clock: systemClock, dataFolder: folder });
+  await assert.rejects(importFolders({ ...state, ...NO_SOURCES, onStart: () => () => {} }), /is not empty/);
   assert.deepEqual([...Deno.readDirSync(folder)].map(({ name }) => name), ["__cluster"]);
 });

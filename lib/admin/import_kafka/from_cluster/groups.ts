@@ -8,7 +8,6 @@ import { sharePositions } from "../../operations/queues/share_offsets.ts";
 import { type ObservedGroup, offsetsText } from "./activity.ts";
 import { type Finding, findings } from "./findings.ts";
 import { positionKey, type Sides, type Target } from "./target.ts";
-import { logConfigFor } from "./topic_copy.ts";
 
 export async function compareGroups(sides: Sides): Promise<Finding[]> {
   const { groups, deniedGroups } = sides.watch.after;

@@ -18,7 +18,7 @@ import type { Snapshot, SnapshotStore } from "../../../backup/snapshots/snapshot
 import { latestOf, readCoordinators } from "../../../backup/snapshots/stored_coordinators.ts";
 import { repairAdvice } from "../../../base/advice.ts";
 import { mapLimited } from "../../../base/async/map_limited.ts";
-import { finishesWithin } from "../../../base/clock.ts";
+import { expiryMs, finishesWithin } from "../../../base/clock.ts";
 import { ErrorCode, isRefusal, KafkaError } from "../../../base/errors.ts";
 import { errorText } from "../../../base/observability/logger.ts";
 import type { DataFolders } from "../../../cluster/topics/data_folders.ts";
@@ -27,6 +27,7 @@ import { planTopic } from "../../../cluster/topics/topic_plan.ts";
 import { definitionOf, type Topic, type Topics } from "../../../cluster/topics/topic_registry.ts";
 import type { FolderTopicStore, TopicContent } from "../../../cluster/topics/topic_store.ts";
 import type { BrokerConfig } from "../../../config/broker_config.ts";
+import { overridesToJson } from "../../../config/topic_config.ts";
 import { cloneTopicRequest, undeleteTopicRequest } from "../../../protocol/messages/snapshots.ts";
 import { type ValueOf, ZERO_UUID } from "../../../protocol/schema.ts";
 import { type DetachOptions, EMPTY_IMAGE, linkingFrom, writeLog } from "../../../storage/image/log_image.ts";
@@ -145,7 +146,7 @@ export class TopicRecovery {
     const { clock, topicStore: { deleted } } = this.options;
     return (await deleted.list())
       .map((one) => ({ ...one, expiresMs: Math.min(one.deletedMs + deleted.retentionMs, MAX_DATE_MS) }))
-      .filter(({ expiresMs }) => expiresMs > clock.wallMs());
+      .filter(({ expiresMs }) => expiresMs > expiryMs(clock));
   }
 
   /** Removes deleted topics permanently, and returns how many. */
@@ -321,8 +322,7 @@ export class TopicRecovery {
       const { logs, replicationFactor, configs, offsets } = prepared.content;
       const { topicId } = await this.#create({
         name,
-        topic: { partitionCount: logs.length, replicationFactor, config: {} },
-        configs,
+        topic: { partitionCount: logs.length, replicationFactor, config: overridesToJson(parseGiven(configs)) },
         offsets,
         // Hard links cannot lead into another data folder.
         folders: logs.map(() => null),

@@ -191,6 +191,7 @@ export class BackupWorld {
       ...volume,
       url: STORE,
       acceptsLosses: true,
+      requireConsent: assert.fail,
       requireStopped: () => Promise.resolve(),
     });
     const standby = await Standby.open(volume, url);
