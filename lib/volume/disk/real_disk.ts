@@ -54,6 +54,9 @@ const TEMPORARY: Deno.OpenOptions = { write: true, create: true, mode: 0o660 };
 /** How often `readFile` tries if it gets ESTALE, as when another NFS client replaces the file between OPEN and READ. */
 const STALE_READS = 5;
 
+/** The errors of a file system that cannot sync a folder. */
+const UNSYNCABLE: ReadonlySet<unknown> = new Set(["EINVAL", "ENOTSUP", "EOPNOTSUPP"]);
+
 const IS_WINDOWS = Deno.build.os === "windows";
 
 /** The user to whom new files are given. Null unless a command-line tool has called {@link keepOwnerOf}. */
@@ -275,8 +278,7 @@ export const realDisk: Disk = {
   },
 
   async syncFolder(path: string, hints: SyncHints = {}): Promise<void> {
-    // Windows cannot sync a folder. Callers still rely on the error for a missing one.
-    if (IS_WINDOWS) return void await realDisk.stat(path);
+    if (IS_WINDOWS) return await syncFolderOnWindows(path);
     try {
       // NFS needs no fsync, as its server makes creates, renames and removals durable before it replies. If all file
       // systems are local, skip `lookUp`: the change being synced has just put the path into the kernel's cache.
@@ -292,8 +294,7 @@ export const realDisk: Disk = {
       }
     } catch (error) {
       // Some file systems, such as SMB, cannot fsync a folder. There the rename alone has to do.
-      const code = systemCodeOf(error);
-      if (code === "EINVAL" || code === "ENOTSUP" || code === "EOPNOTSUPP") return;
+      if (UNSYNCABLE.has(systemCodeOf(error))) return;
       throw asDiskError("sync folder", path, error);
     }
   },
@@ -335,6 +336,21 @@ async function removeIfListedEmpty(path: string, error: unknown): Promise<void> 
   if (entries.length === 0 || !entries.every(({ name }) => isForeignEntry(name))) throw error;
   for (const { name } of entries) await Deno.remove(`${path}/${name}`, { recursive: true });
   await Deno.remove(path);
+}
+
+/** Windows flushes a folder only through a handle that may write. NTFS then makes the folder's entries durable. */
+async function syncFolderOnWindows(path: string): Promise<void> {
+  try {
+    using folder = await Deno.open(path, { write: true });
+    await folder.sync();
+  } catch (error) {
+    // A file system may be unable to, or the folder may be above ours, and read-only. Deno reports Windows' "invalid
+    // function" as EISDIR. Callers still rely on the error for a missing folder.
+    const isUnable = error instanceof Deno.errors.PermissionDenied || UNSYNCABLE.has(systemCodeOf(error)) ||
+      systemCodeOf(error) === "EISDIR";
+    if (!isUnable) throw asDiskError("sync folder", path, error);
+    await realDisk.stat(path);
+  }
 }
 
 /**
