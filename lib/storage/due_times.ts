@@ -1,17 +1,22 @@
 /**
- * Remembers when unopened partitions become due for retention, compaction or tiering. Their files do not change, so
+ * Remembers when unopened partitions become due for retention, compaction and so on. Their files do not change, so
  * thousands of them cost the volume nothing until that time, or until their settings change.
  */
 
 import { type Clock, expiryMs } from "../base/clock.ts";
 import type { ReadOnlyDisk } from "../volume/disk/disk.ts";
 import type { LogConfig } from "./log/log_config.ts";
-import { compactionDueMs, retentionDueMs, tieringDueMs } from "./unopened_log.ts";
+import { compactionDueMs, retentionDueMs, surplusDueMs, tieringDueMs } from "./unopened_log.ts";
 
 /** A due time is recomputed after this long: it may rest on cached attributes, or someone may have restored files. */
 const VALID_MS = 24 * 3_600_000;
 
-const READERS = { retention: retentionDueMs, compaction: compactionDueMs, tiering: tieringDueMs };
+const READERS = {
+  retention: retentionDueMs,
+  compaction: compactionDueMs,
+  tiering: tieringDueMs,
+  surplus: surplusDueMs,
+};
 
 /** A partition under one leader epoch. */
 interface Unopened {
@@ -31,6 +36,7 @@ export class DueTimes {
     retention: new WeakMap<Unopened, DueTime>(),
     compaction: new WeakMap<Unopened, DueTime>(),
     tiering: new WeakMap<Unopened, DueTime>(),
+    surplus: new WeakMap<Unopened, DueTime>(),
   };
 
   constructor(private readonly disk: ReadOnlyDisk, private readonly clock: Clock) {}

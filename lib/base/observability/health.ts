@@ -133,6 +133,8 @@ export interface FolderHealth {
   readonly path: string;
   readonly totalBytes: number;
   readonly freeBytes: number;
+  /** The free bytes at which producers are refused. */
+  readonly reserveBytes?: number;
   readonly isFull: boolean;
   readonly hungOperations: number;
   readonly syncP99Ms: number;
@@ -150,7 +152,10 @@ export interface PartitionDamage {
 }
 
 const SLOW_SYNC_MS = 250;
-const LOW_FREE_FRACTION = 0.05;
+/** A folder is nearly full when the space above its reserve is below 15% of it, but at most 4 GiB; or below 5%. */
+const LOW_ROOM = { fraction: 0.15, maxBytes: 4 * 2 ** 30, minFraction: 0.05 };
+const FULL_ADVICE = "enlarge the volume, delete topics or records, or lower a retention. If that frees nothing, " +
+  "the log says why";
 /** How long a lost session is reported, so that a broker with recurring losses does not look healthy in between. */
 const LOSS_COUNTS_MS = 10 * 60_000;
 const LOSS_CAUSES = {
@@ -158,11 +163,19 @@ const LOSS_CAUSES = {
   "session revoked": "the controller took this broker for dead",
 };
 
-export function stateOfFolder({ hungOperations, isFull, totalBytes, freeBytes, syncP99Ms }: FolderHealth) {
+export function stateOfFolder(folder: FolderHealth) {
+  const { hungOperations, isFull, totalBytes, syncP99Ms } = folder;
   if (hungOperations > 0) return "hung";
   if (isFull) return "full";
-  if (totalBytes > 0 && freeBytes < LOW_FREE_FRACTION * totalBytes) return "nearly full";
+  const { fraction, maxBytes, minFraction } = LOW_ROOM;
+  const lowBytes = Math.max(Math.min(fraction * totalBytes, maxBytes), minFraction * totalBytes);
+  if (totalBytes > 0 && roomOf(folder) < lowBytes) return "nearly full";
   return syncP99Ms >= SLOW_SYNC_MS ? "slow" : "healthy";
+}
+
+/** Returns the bytes that are left for records. */
+function roomOf({ freeBytes, reserveBytes = 0 }: FolderHealth): number {
+  return Math.max(0, freeBytes - reserveBytes);
 }
 
 /** Lists what an operator should see to. Unlike {@link brokerIsHealthy}, this includes risks and recent trouble. */
@@ -228,10 +241,14 @@ export function brokerProblems(
   );
   for (const folder of state.folders) {
     const word = stateOfFolder(folder);
-    const syncs = word === "slow" ? `: syncs take ${Math.round(folder.syncP99Ms)} ms (p99)` : "";
+    const details: Partial<Record<typeof word, string>> = {
+      slow: `: syncs take ${Math.round(folder.syncP99Ms)} ms (p99)`,
+      "nearly full": `: producers are refused after ${Math.floor(roomOf(folder) / 2 ** 20)} MiB more`,
+      full: `: ${FULL_ADVICE}`,
+    };
     add(
       "volume",
-      word !== "healthy" && `data folder ${folder.path} is ${word}${syncs}`,
+      word !== "healthy" && `data folder ${folder.path} is ${word}${details[word] ?? ""}`,
       word === "hung" || word === "full",
     );
     if (folder.isWriteBackBehind) {

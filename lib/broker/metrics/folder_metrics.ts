@@ -17,6 +17,7 @@ export function folderStatus(disk: GuardedDisk, resources: FolderResources, wals
       path: folder,
       totalBytes: size?.totalBytes ?? -1,
       freeBytes: size?.freeBytes ?? -1,
+      reserveBytes: size?.reserveBytes ?? 0,
       isFull: refusal !== null,
       unwrittenBytes: resources.unwrittenBytes(folder),
       isWriteBackBehind: wals.statusOf(folder).isBehind,

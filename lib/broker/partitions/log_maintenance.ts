@@ -4,6 +4,7 @@
  * Retention checks every led partition each `log.retention.check.interval.ms`.
  * Compaction cleans the partitions of compacted topics, dirtiest first, and waits `log.cleaner.backoff.ms` between
  * rounds. Verification reads all sealed segments, and waits `log.verification.backoff.ms` between rounds.
+ * While a data folder is full, retention runs more often. While it is short of space, parts of segments are freed too.
  *
  * Invariants:
  * - Partitions are handled one at a time, so that checking thousands of them blocks nothing else.
@@ -11,6 +12,7 @@
  * - A failure is logged and retried in the next round. Other partitions are not affected.
  */
 
+import { Mutex } from "../../base/async/mutex.ts";
 import {
   type Clock,
   finishesWithin,
@@ -24,9 +26,11 @@ import { ErrorCode } from "../../base/errors.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
 import type { Session } from "../../cluster/membership/session.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
+import type { CleaningOptions } from "../../storage/compaction/cleaner.ts";
 import type { CleaningExecutor } from "../../storage/compaction/cleaning_task.ts";
 import { DueTimes } from "../../storage/due_times.ts";
 import type { LogConfig } from "../../storage/log/log_config.ts";
+import { MIN_SURPLUS_BYTES } from "../../storage/log/log_surplus.ts";
 import type { PartitionLog } from "../../storage/partition_log.ts";
 import { DiskError, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { rotateRandomly, verifyLog } from "./log_verification.ts";
@@ -58,6 +62,8 @@ const CHECKS_PER_TURN = 256;
 const FIRST_RETENTION_MS = 30_000;
 /** Interval between additional retention checks while a data folder is full. */
 const WHEN_FULL_INTERVAL_MS = 5000;
+/** A segment is shrunk only if that copies at most this many bytes for each one that it frees. */
+const MAX_COPIED_PER_FREED = 16;
 /** The partitions of a topic share one read of its settings for this long. */
 const SHARED_READ_MS = 500;
 const RELOAD_TIMEOUT_MS = 5000;
@@ -73,6 +79,10 @@ export class LogMaintenance {
   /** The timestamp in the future that each partition was last found to have, in ms. */
   readonly #futureTimestamps = new WeakMap<Partition, number | null>();
   readonly #retaining = new Set<Partition>();
+  /** The cleaner has one task at a time. */
+  readonly #cleaning = new Mutex();
+  /** Why each partition was last found to keep its surplus. */
+  readonly #obstacles = new WeakMap<Partition, string | null>();
   #lastRead: { readonly topic: string; readonly isDone: Promise<boolean>; readonly untilMs: number } | null = null;
   readonly #dueTimes: DueTimes;
   #checks = 0;
@@ -96,6 +106,7 @@ export class LogMaintenance {
       this.#repeat(() => WHEN_FULL_INTERVAL_MS, async () => {
         if (this.#options.isFull?.()) await this.enforceRetention();
       }),
+      this.#repeat(() => WHEN_FULL_INTERVAL_MS, () => this.#shrinkAll()),
       ...config.get("log.cleaner.enable")
         ? [this.#repeat(() => config.get("log.cleaner.backoff.ms"), () => this.compact())]
         : [],
@@ -140,7 +151,7 @@ export class LogMaintenance {
     due.sort((a, b) => b.ratio - a.ratio);
     for (const { partition } of due) {
       if (!this.#mayWork()) return;
-      await this.#guarded("compaction", partition, () => this.#clean(partition));
+      await this.#cleaning.run(() => this.#guarded("compaction", partition, () => this.#clean(partition)));
     }
   }
 
@@ -179,19 +190,13 @@ export class LogMaintenance {
   }
 
   async #clean(partition: Partition): Promise<string | null> {
-    const { config, clock, logger, session, cleaning } = this.#options;
+    const { clock, logger } = this.#options;
     const log = await this.#openLog(partition);
     // Compaction needs room before it frees any.
     if (log === null || partition.space?.isExhausted) return null;
     await this.#confirmSettings(partition.topic);
     const beganMs = clock.monotonicMs();
-    const outcome = await log.clean({
-      dedupeBytes: config.get("log.cleaner.dedupe.buffer.size"),
-      loadFactor: config.get("log.cleaner.io.buffer.load.factor"),
-      ioBufferBytes: config.get("log.cleaner.io.buffer.size"),
-      executor: cleaning,
-      mayChange: () => session.isValid() && !this.#stopping.signal.aborted,
-    });
+    const outcome = await log.clean(this.#cleaningOptions());
     if (outcome.kind === "failed") return outcome.problem;
     if (outcome.kind === "cleaned") {
       const { kind: _, ...stats } = outcome;
@@ -199,6 +204,58 @@ export class LogMaintenance {
       logger.info("compacted", { topic: partition.topic, partition: partition.index, ...stats, tookMs });
     }
     return null;
+  }
+
+  #cleaningOptions(): CleaningOptions {
+    const { config, session, cleaning } = this.#options;
+    return {
+      dedupeBytes: config.get("log.cleaner.dedupe.buffer.size"),
+      loadFactor: config.get("log.cleaner.io.buffer.load.factor"),
+      ioBufferBytes: config.get("log.cleaner.io.buffer.size"),
+      executor: cleaning,
+      mayChange: () => session.isValid() && !this.#stopping.signal.aborted,
+    };
+  }
+
+  /** Frees the surplus of the partitions in folders that are short of space; see `log_surplus.ts`. */
+  async #shrinkAll(): Promise<void> {
+    for (const partition of [...this.#options.partitions.all()].filter(({ space }) => space?.isShort)) {
+      if (!this.#mayWork()) return;
+      await this.#cleaning.run(() => this.#guarded("freeing space", partition, () => this.#shrink(partition)));
+    }
+  }
+
+  async #shrink(partition: Partition): Promise<string | null> {
+    const { logger } = this.#options;
+    const config = this.#options.logConfigOf(partition.topic);
+    if (partition.openLog === null && !await this.#dueTimes.isDue("surplus", partition, config)) return null;
+    const log = await this.#openLog(partition);
+    if (log === null || log.sizeBytes < MIN_SURPLUS_BYTES) return null;
+    const { bytes, keptBytes } = await log.surplus();
+    // Retention removes a segment of which nothing is kept.
+    if (bytes < MIN_SURPLUS_BYTES || keptBytes === 0) return null;
+    // A folder can be short of space for months. Until it is full, copying must not multiply the writes.
+    if (partition.space!.refusal === null && keptBytes > bytes) return null;
+    const fields = { topic: partition.topic, partition: partition.index };
+    // Half of the reserve stays for offsets, sessions and takeovers.
+    const roomBytes = partition.space!.isExhausted ? 0 : (partition.space!.size?.freeBytes ?? 0) / 2;
+    const obstacle = keptBytes > roomBytes
+      ? "there is no room to copy the rest of their segment; delete more, or enlarge the volume"
+      : keptBytes > MAX_COPIED_PER_FREED * bytes
+      ? "they are too small a part of their segment; delete more"
+      : null;
+    if (obstacle !== null && obstacle !== this.#obstacles.get(partition)) {
+      logger.warn("deleted or expired records keep their space", { ...fields, bytes, keptBytes, reason: obstacle });
+    }
+    this.#obstacles.set(partition, obstacle);
+    if (obstacle !== null) return null;
+    await this.#confirmSettings(partition.topic);
+    const outcome = await log.shrink(this.#cleaningOptions());
+    if (outcome?.kind === "cleaned") {
+      const freed = { bytes: outcome.bytesBefore - outcome.bytesAfter, logStartOffset: log.logStartOffset };
+      logger.info("segment shrunk to free space", { ...fields, ...freed });
+    }
+    return outcome?.kind === "failed" ? outcome.problem : null;
   }
 
   async #retain(partition: Partition): Promise<string | null> {

@@ -52,6 +52,8 @@ export const describeStatusResponse = message(
       hungOperations: int32(),
       syncMedianMs: float64(),
       syncP99Ms: float64(),
+      /** The free bytes at which producers are refused. */
+      reserveBytes: int64().default(0).tagged(0, 0),
     })),
     /** The partitions that this broker leads. `offsets` counts from the log start to the high watermark. */
     sizes: array(struct({ topic: string(), partition: int32(), bytes: int64(), offsets: int64() })),

@@ -22,7 +22,9 @@ import { OffsetMap } from "./offset_map.ts";
 export interface CleaningPlan {
   /** Records below this offset were compacted by earlier passes. */
   readonly cleanedUpTo: number;
-  /** Records at or past this offset are always kept. */
+  /** Batches that end below this offset are deleted already, and are dropped. */
+  readonly startOffset?: number | undefined;
+  /** Other records at or past this offset are always kept. */
   readonly endOffset: number;
   /** Every aborted transaction of the log. */
   readonly aborted: readonly AbortedTransaction[];
@@ -149,11 +151,12 @@ export class InlineCleaningTask implements CleaningTask {
 
   /** Creates a batch cleaner from the keys collected so far. */
   #createCleaner(): BatchCleaner {
-    const { aborted, producers, endOffset, nowMs, deleteRetentionMs, backedUpOffset } = this.#plan;
+    const { aborted, producers, startOffset, endOffset, nowMs, deleteRetentionMs, backedUpOffset } = this.#plan;
     return new BatchCleaner({
       keys: this.#keys,
       last: this.#last,
       producers,
+      startOffset,
       nowMs,
       deleteRetentionMs,
       backedUpOffset,

@@ -52,6 +52,9 @@ export interface SegmentChangeParts {
   roll(): Promise<void>;
 }
 
+/** The segments of which the log has said why they stay on a volume that is short of space. */
+const reportedWaits = new WeakSet<Segment>();
+
 /** Runs one pass over a log. Passes of the same log must not overlap. @throws {DiskError} */
 export async function tier(parts: SegmentChangeParts, options: TieringOptions): Promise<void> {
   const { state } = parts;
@@ -68,7 +71,7 @@ export async function tier(parts: SegmentChangeParts, options: TieringOptions): 
       stub && (remoteFailure !== null || (stub.tiered && stub.url !== copies.url))
     );
     for (const segment of strays) await adoptCopy(parts, segment, copies).catch(ignoreLost);
-    if (state.config.tiering === "on") await offloadDue(parts, copies);
+    if (state.config.tiering === "on") await offloadDue(parts, copies, options);
   }
   await downloadAll(parts, options);
 }
@@ -92,7 +95,7 @@ function changing(
   });
 }
 
-async function offloadDue(parts: SegmentChangeParts, copies: SegmentCopies): Promise<void> {
+async function offloadDue(parts: SegmentChangeParts, copies: SegmentCopies, options: TieringOptions): Promise<void> {
   const { state, sync } = parts;
   const sizes = state.segments.all.length > 1 ? await copies.sizes() : new Map();
   const isCopied = (segment: Segment) =>
@@ -110,6 +113,12 @@ async function offloadDue(parts: SegmentChangeParts, copies: SegmentCopies): Pro
     if (!isDue) return;
     if (segment === state.active) return await parts.roll();
     if (isCopied(segment)) await offload(parts, segment, copies);
+    else if (!reportedWaits.has(segment) && !await options.hasFreeSpace(0)) {
+      reportedWaits.add(segment);
+      state.logger.warn("a tiered segment keeps its space until the next base backup", {
+        file: segment.logPath,
+      });
+    }
     if (!segment.isRemote) return;
   }
 }

@@ -113,8 +113,10 @@ export class FolderSpace {
   }
 
   /** The last measurement; null if the volume reported no size. */
-  get size(): { readonly totalBytes: number; readonly freeBytes: number } | null {
-    return this.#freeBytes === Infinity ? null : { totalBytes: this.#totalBytes, freeBytes: this.#freeBytes };
+  get size(): { readonly totalBytes: number; readonly freeBytes: number; readonly reserveBytes: number } | null {
+    if (this.#freeBytes === Infinity) return null;
+    const reserveBytes = Math.ceil(reserveOf(this.options.config, this.#totalBytes));
+    return { totalBytes: this.#totalBytes, freeBytes: this.#freeBytes, reserveBytes };
   }
 
   /** The bytes that are left for records. */
@@ -241,7 +243,7 @@ export class FolderSpace {
     this.#headroomBytes = this.#freeBytes - unwrittenBytes - reserveBytes;
     this.#isLow = this.#headroomBytes <= (this.#isLow ? Math.min(reserveBytes * RESUME_MARGIN, 64 * MIB) : 0);
     this.#publish();
-    if (!this.#isShort || this.#stopping.signal.aborted) return;
+    if (!this.isShort || this.#stopping.signal.aborted) return;
     this.#makingRoom ??= this.#makeRoom().finally(() => this.#makingRoom = null);
   }
 
@@ -261,10 +263,11 @@ export class FolderSpace {
       this.#fillBackoff.reset();
       await this.#ballastMutex.run(() => this.#resizeBallast(ballast)).catch(ignoreDiskError);
     }
-    return this.#isShort && !this.#stopping.signal.aborted;
+    return this.isShort && !this.#stopping.signal.aborted;
   }
 
-  get #isShort(): boolean {
+  /** Whether the folder is full, or so close to it that room is being made. */
+  get isShort(): boolean {
     const { free = Infinity, total = 0 } = this.#inodes ?? {};
     return this.refusal !== null ||
       this.#headroomBytes < shortBytes(this.#totalBytes) ||

@@ -1,13 +1,17 @@
 /** A broker with a second data folder on a small volume that fills up. */
 
 import assert from "node:assert/strict";
+import { statfs } from "node:fs/promises";
+import { systemClock } from "../../../lib/base/clock.ts";
 import { ErrorCode } from "../../../lib/base/errors.ts";
-import { silentLogger } from "../../../lib/base/observability/logger.ts";
+import { createLogger, silentLogger } from "../../../lib/base/observability/logger.ts";
 import { type ActiveController, startController } from "../../../lib/cluster/controller/start_controller.ts";
 import { BrokerConfig } from "../../../lib/config/broker_config.ts";
 import { createPartitionsRequest, createPartitionsResponse } from "../../../lib/protocol/messages/create_partitions.ts";
 import { buildBatch } from "../../../lib/protocol/records/record.ts";
 import { alterCordoned, withTwoFolders } from "../../support/brokers/two_folders.ts";
+import { fetchedRecords } from "../../support/brokers/wire_broker.ts";
+import { adminText } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { mayMount, mountSmallVolume, unmountSmallVolume } from "../../support/volumes/small_volume.ts";
 
@@ -85,4 +89,59 @@ Deno.test("A full data folder rejects Produce only for its own partitions, gets 
     assert.equal((await wire.listOffset("small", -1)).offset, taken + 1, "nothing of what was refused is there");
     assert.equal(await grow(), ErrorCode.NONE);
   }, prepare);
+});
+
+Deno.test("On a full volume, deleted, excess and expired records leave the active segment, or the log says why not", {
+  ignore: !await mayMount(),
+}, async () => {
+  const prepare = async (other: string) => {
+    assert.ok(await mountSmallVolume(other, 16 << 20));
+    return () => Promise.resolve(unmountSmallVolume(other));
+  };
+  let logs = "";
+  const logger = createLogger({ level: "info", format: "text", clock: systemClock, write: (line) => logs += line });
+  await withTwoFolders(
+    async ({ wire, home, other }) => {
+      assert.equal(await alterCordoned(wire, [home]), ErrorCode.NONE);
+      await wire.createTopic("t");
+      let timestamp = Date.now() - 24 * 3_600_000;
+      const batch = () => buildBatch({ timestamp: timestamp += 60_000, records: [{ value: "x".repeat(200_000) }] });
+      const produced = async () => (await wire.produce("t", batch())).errorCode === ErrorCode.NONE;
+      const end = async () => (await wire.listOffset("t", -1)).offset;
+      const freeBytes = () => statfs(other).then(({ bavail, bsize }) => bavail * bsize);
+      // A folder can count as full for a moment while bytes are in flight.
+      const fill = () =>
+        until(async () => {
+          while (await produced());
+          return await freeBytes() < (4 << 20) + 400_000;
+        }, "the folder to fill");
+
+      await fill();
+      await wire.deleteRecords("t", 10);
+      await until(() => /keep their space.*topic=t .*no room to copy/.test(logs), "the reason");
+      const start = await end() - 3;
+      await wire.deleteRecords("t", start);
+      await until(async () => await freeBytes() > 12 << 20, "deleted records to free space");
+      await until(produced, "the partition to take records again");
+      assert.equal(fetchedRecords((await wire.fetch("t", start)).records)[0].offset, start);
+
+      await fill();
+      await adminText("topics alter t --config retention.bytes=900000", { port: wire.port });
+      await until(async () => await freeBytes() > 12 << 20, "a lower retention.bytes to free space");
+      assert.equal((await wire.listOffset("t", -2)).offset, await end() - 5);
+
+      await adminText("topics alter t --config retention.bytes=-1", { port: wire.port });
+      const expiredEnd = await end() + 40;
+      await until(async () => await produced() && await end() === expiredEnd, "old records");
+      timestamp = Date.now() - 2 * 3_600_000;
+      for (let i = 0; i < 3; i++) await until(produced, "recent records");
+      await adminText("topics alter t --config retention.ms=3h", { port: wire.port });
+      await Deno.writeFile(`${other}/filler`, new Uint8Array(await freeBytes() - (4 << 20)));
+      await until(async () => await freeBytes() > 10 << 20, "a lower retention.ms to free space");
+      assert.equal((await wire.listOffset("t", -2)).offset, expiredEnd);
+    },
+    prepare,
+    { logger },
+  );
+  logger.flush();
 });

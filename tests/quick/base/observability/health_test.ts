@@ -114,8 +114,13 @@ Deno.test("A recently lost session or a slow folder is a problem; a stalled part
     /^false session revoked 0 s ago: the controller/,
   );
   assert.match(problems({}, { syncP99Ms: 500 }), /^false data folder d is slow/);
-  assert.equal(problems({}, { freeBytes: 4 }), "false data folder d is nearly full");
-  assert.equal(problems({}, { isFull: true }), "true data folder d is full");
+  const GIB = 2 ** 30;
+  const withFree = (total: number, free: number, reserve = 1) =>
+    problems({}, { totalBytes: total * GIB, freeBytes: free * GIB, reserveBytes: reserve * GIB });
+  assert.equal(withFree(20, 3), "false data folder d is nearly full: producers are refused after 2048 MiB more");
+  assert.deepEqual([withFree(20, 5), withFree(1000, 60)], ["", ""]);
+  for (const text of [withFree(1000, 50), withFree(1000, 230, 200)]) assert.match(text, /is nearly full/);
+  assert.match(problems({}, { isFull: true }), /^true data folder d is full: enlarge the volume/);
   assert.equal(problems({ stalled: ["secret/0 is stalled"] }), "true 1 partition stalled");
   const damaged = [{ partition: "secret/0", lost: [{ firstOffset: 5, endOffset: 10 }], undecided: [] }];
   assert.equal(problems({ damaged }), "false 1 problem with lost records: run kaas repair --data d");
