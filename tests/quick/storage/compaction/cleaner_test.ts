@@ -150,6 +150,44 @@ for (const isOneBatch of [false, true]) {
   );
 }
 
+storageTest("A jump of the clock removes no tombstone early, and shortens no later one's time", async (bench) => {
+  let leadMs = 0;
+  Object.assign(bench.clock, { leadMs: () => leadMs });
+  const log = await bench.takeOver(1, { ...compacting, deleteRetentionMs: 10_000 });
+  const remove = async (key: string) => {
+    await produce(log, batchOf(key, { value: null }));
+    await put(log, "z");
+    await log.roll();
+    await clean(log);
+  };
+  await remove("a");
+  bench.clock.advance(leadMs = 60_000);
+  assert.equal((await log.cleanable()).isDue, false);
+  await remove("b");
+  assert.deepEqual(await offsetsOf(log), [0, 2, 3]);
+  leadMs = 0; // a restart has accepted the new time
+  bench.clock.advance(9_999);
+  await clean(log);
+  assert.deepEqual(await offsetsOf(log), [2, 3]);
+  bench.clock.advance(1);
+  await clean(log);
+  assert.deepEqual(await offsetsOf(log), [3]);
+  await log.relinquish();
+});
+
+storageTest("A jump of the clock does not end min.compaction.lag.ms", async (bench) => {
+  const log = await bench.takeOver(1, { ...compacting, minCompactionLagMs: 10_000 });
+  await put(log, "a", "a", "a");
+  bench.clock.advance(60_000);
+  Object.assign(bench.clock, { leadMs: () => 60_000 });
+  await clean(log);
+  assert.deepEqual(await offsetsOf(log), [0, 1, 2]);
+  bench.clock.advance(10_000);
+  await clean(log);
+  assert.deepEqual(await offsetsOf(log), [1, 2]);
+  await log.relinquish();
+});
+
 storageTest("Nothing at or past the last stable offset is compacted", async (bench) => {
   const log = await bench.takeOver(1, compacting);
   await put(log, "a", "a");
