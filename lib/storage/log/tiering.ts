@@ -104,16 +104,18 @@ async function offloadDue(parts: SegmentChangeParts, copies: SegmentCopies, opti
   const local = state.segments.all.filter(({ isRemote, sizeBytes }) => !isRemote && sizeBytes > 0);
   state.copiedOffset = (local.find((segment) => !isCopied(segment)) ?? state.active).baseOffset;
   let localBytes = local.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+  const isShort = !await options.hasFreeSpace(0);
   for (const segment of local) {
     const { localRetentionBytes, localRetentionMs } = state.config;
     const nowMs = state.clock.wallMs();
     localBytes -= segment.sizeBytes;
     const isDue = (localRetentionBytes >= 0 && localBytes >= localRetentionBytes) ||
       (localRetentionMs >= 0 && nowMs - (await retentionTimeOf(segment, parts, nowMs)).newestMs > localRetentionMs);
-    if (!isDue) return;
+    // A volume that is short of space cannot wait until the whole segment is due. Moving it early loses nothing.
+    if (!isDue && !(isShort && await isPartlyDue(parts, segment, localBytes))) return;
     if (segment === state.active) return await parts.roll();
     if (isCopied(segment)) await offload(parts, segment, copies);
-    else if (!reportedWaits.has(segment) && !await options.hasFreeSpace(0)) {
+    else if (isShort && !reportedWaits.has(segment)) {
       reportedWaits.add(segment);
       state.logger.warn("a tiered segment keeps its space until the next base backup", {
         file: segment.logPath,
@@ -121,6 +123,19 @@ async function offloadDue(parts: SegmentChangeParts, copies: SegmentCopies, opti
     }
     if (!segment.isRemote) return;
   }
+}
+
+/** Returns whether the start of a segment exceeds the local retention. `laterBytes` are those of the later segments. */
+async function isPartlyDue(
+  { state, indexing }: SegmentChangeParts,
+  segment: Segment,
+  laterBytes: number,
+): Promise<boolean> {
+  const { localRetentionBytes, localRetentionMs } = state.config;
+  if (localRetentionBytes >= 0 && segment.sizeBytes + laterBytes > localRetentionBytes) return true;
+  if (localRetentionMs < 0) return false;
+  await indexing.indexes(segment);
+  return (segment.indexes?.times.olderUpTo(state.clock.wallMs() - localRetentionMs) ?? -1) >= 0;
 }
 
 async function offload(parts: SegmentChangeParts, segment: Segment, copies: SegmentCopies): Promise<void> {
