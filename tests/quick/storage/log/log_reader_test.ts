@@ -8,6 +8,7 @@ import {
   batchOf,
   batchOfBytes,
   type Bench,
+  damage,
   failing,
   numbers,
   offsetsOf,
@@ -412,4 +413,16 @@ storageTest("Only a consumer's read of a sealed segment opens it with the isSeal
   log = await takeOver(3);
   assert.deepEqual(await opensOf(() => log.enforceRetention()), [false]);
   await log.relinquish();
+});
+
+storageTest("A consumer that reads on never gets a batch with a wrong CRC", async (bench) => {
+  const log = await bench.takeOver(1, { segmentBytes: 50_000 });
+  for (let i = 0; i < 10; i++) await produce(log, batchOfBytes(10_000));
+  await log.relinquish();
+  damage(bench.path(bench.names().find((name) => name.endsWith(".log"))), 25_000);
+  const again = await bench.takeOver(2);
+  for (const offset of [0, 1]) assert.equal(baseOffset((await read(again, { offset, maxBytes: 1 })).bytes), offset);
+  const outcome = await again.read({ offset: 2, maxBytes: 1, minOneBatch: true, limit: "highWatermark" });
+  assert.equal(outcome.kind, "refused");
+  await again.relinquish();
 });
