@@ -60,7 +60,7 @@ async function restore(url: string, dataFolder: string): Promise<number> {
   const [program, ...args] = kaasCommand().slice(0, -1);
   let broker: BrokerProcess | undefined;
   return await seconds(async () => {
-    await output(program, [...args, "admin", "restore", url, "--data", dataFolder]);
+    await output(program, [...args, "admin", "restore", url, "--data", dataFolder, "--yes"]);
     broker = await startBroker({ dataFolder });
     using client = await RawClient.connect(broker.port);
     await until(async () => Boolean((await new WireClient(client).fetch("t", 0)).records?.length), "the first record");

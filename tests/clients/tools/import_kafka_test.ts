@@ -129,3 +129,47 @@ Deno.test("A broker refuses a Kafka log directory, but serves the same content a
   await kcat(kaas.bootstrap, ["-P", "-t", "paid"], new TextEncoder().encode("later\n"));
   assert.match((await read(kaas, "paid")).join(), /^0 0 .* committed,0 6 [^,]* later$/);
 });
+
+Deno.test("An import of Kafka's folders keeps old records, and the ACLs that protect them", {
+  ignore: lacksKafka("the import") || clientCommand("kcat") === null,
+}, async () => {
+  await using cleanup = new AsyncDisposableStack();
+  const authorizer = {
+    "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "super.users": "User:ANONYMOUS",
+  };
+  const kafka = cleanup.adopt(
+    await startBroker({
+      apacheKafka: true,
+      settings: { ...authorizer, "log.retention.hours": "-1", "log.initial.task.delay.ms": "600000" },
+      environment: { JAVA_TOOL_OPTIONS: "-XX:TieredStopAtLevel=1" },
+    }),
+    (one) => one.stop(),
+  );
+  const wire = new WireClient(cleanup.use(await RawClient.connect(kafka.port)));
+  for (const [name, configs] of Object.entries({ kept: {}, overdue: { "retention.ms": "86400000" } })) {
+    await wire.createTopic(name, configs);
+    await succeeds(async () => (await wire.fetch(name, 0, { version: 13 })).errorCode);
+    await wire.append(name, { timestamp: Date.now() - 30 * 86_400_000, records: [{ value: "old" }] });
+  }
+  await admin("acls allow alice --read --topic kept", kafka);
+  await admin("acls deny bob --write --topic over --prefix --host 10.0.0.1", kafka);
+  await admin("acls allow carol --read --topic gone", kafka);
+  await until(async () => (await admin("acls list", kafka)).length >= 3, "the ACLs");
+  await admin("acls remove carol --yes", kafka);
+  await until(async () => (await admin("acls list carol", kafka)).length === 0, "the removal");
+  const acls = await admin("acls list", kafka);
+  await kafka.terminate();
+
+  const dataFolder = `${kafka.dataFolder}/imported`;
+  const { code, out, err } = await run(["import-kafka", `${kafka.dataFolder}/data`, "--data", dataFolder]);
+  assert.equal(code, 0, out + err);
+  assert.match(out, /alter kept --delete retention.ms[^]*alter overdue --config retention.ms=86400000/);
+  await assert.rejects(startBroker({ dataFolder }), /--secure/);
+  const kaas = cleanup.adopt(await startBroker({ dataFolder, settings: authorizer }), (one) => one.stop());
+  assert.deepEqual(new Set(await admin("acls list", kaas)), new Set(acls));
+  for (const { topic, configs } of await admin("topics describe kept overdue", kaas)) {
+    assert.equal(configs["retention.ms"], "-1");
+    assert.equal((await read(kaas, topic)).length, 1);
+  }
+});

@@ -598,3 +598,18 @@ Deno.test("import-kafka exits with 2 for conflicting or invalid flags", async ()
     assert.equal(code, 2);
   }
 });
+
+for (const isRunning of [true, false]) {
+  importTest(`An import into a ${isRunning ? "running" : "stopped"} cluster lifts a limit that its records are past`, {
+    source: { "log.retention.check.interval.ms": 3_600_000 },
+  }, async ({ source, target, ends }) => {
+    for (const [name, days] of Object.entries({ old: 30, fresh: 0 })) {
+      await source.createTopic(name);
+      await source.append(name, { timestamp: Date.now() - days * 86_400_000, records: [{ value: "v" }] });
+    }
+    const importIt = async () => assert.match(await imported(ends), /topics alter old --config retention.ms=604800000/);
+    await (isRunning ? importIt() : target.restart(importIt));
+    const described = await admin("topics describe fresh old", target);
+    assert.deepEqual(described.map(({ configs }) => configs["retention.ms"]), ["604800000", "-1"]);
+  });
+}

@@ -604,7 +604,6 @@ importTest("import-kafka --dry-run reports differing configs, and groups that wo
   const { out } = await tryImport(ends, "--dry-run --since 2h");
   assert.match(out, /auto.create.topics.enable of the brokers is false at the source, and true in kaas/);
   assert.match(out, /kaas configs alter --group slow --set consumer.session.timeout.ms=50000/);
-  assert.match(out, /The group slow has yet to read records of t that are past their retention/);
   assert.match(out, /Problem: the group slow has yet to read records of t that --since leaves out/);
   assert.doesNotMatch(out, /quick/);
 });

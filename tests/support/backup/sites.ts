@@ -91,7 +91,7 @@ export function fastClock(speed: number): Clock {
   };
 }
 
-/** Returns the options of a promotion that waits for no old site, and whose every question is answered with no. */
+/** Returns the options of a promotion that waits for no old site, and asks nothing. */
 export function promotionOptions(dataFolder: string, disk: Disk = realDisk): PromotionOptions {
   return {
     disk,

@@ -16,12 +16,17 @@ const commonFlags = Map.groupBy(
   ({ helpGroupHeading }) => helpGroupHeading === undefined ? "Connection flags" : "Authentication flags",
 );
 
-export function commandReference(): string {
+/** Returns the top-level commands, without `admin`, which repeats them. */
+export function allCommands(): CommandUnknownOpts[] {
   // Only the commands' actions use the rest of the context.
   const context = { environment: {} } as CommandContext;
   const program = new Command("kaas").addCommand(brokerCommand(context, () => {}));
   addCommands(program, context, () => {}, []);
-  const commands = program.commands.filter((command) => command.name() !== "admin");
+  return program.commands.filter((command) => command.name() !== "admin");
+}
+
+export function commandReference(): string {
+  const commands = allCommands();
   const overview = commands.map((command) =>
     `| [\`${command.name()}\`](#kaas-${command.name()}) | ${fromPlainText(help.subcommandDescription(command))} |`
   );

@@ -472,3 +472,28 @@ Deno.test("Topics are kept if all KafkaTopics vanish while no controller runs, e
   await world.failOver();
   assert.ok(world.topics.get("b"));
 });
+
+Deno.test("A KafkaTopic that adopts a restored topic keeps its lifted retention, until somebody changes it", async () => {
+  const lifted = new Map([["retention.ms", "-1"], ["retention.bytes", "-1"]]);
+  const world = await World.start(({ topics }) => void topics.clientMakes("orders", 1, lifted));
+  const config = () => Object.fromEntries(world.topics.get("orders")!.config);
+  await world.make("orders", { config: { "retention.ms": 5, "segment.ms": 7 } });
+  await world.failOver();
+  assert.deepEqual(config(), { "retention.ms": "-1", "retention.bytes": "-1", "segment.ms": "7" });
+  assert.match(JSON.stringify((await world.get("orders"))!.status), /keeps retention.ms=-1, retention.bytes=-1/);
+
+  await world.edit("orders", withSpec({ config: { "retention.ms": 6 } }));
+  assert.deepEqual(config(), { "retention.ms": "6", "retention.bytes": "-1" });
+  world.topics.clientChanges("orders", { config: new Map([["retention.ms", "-1"]]) });
+  await world.pass(2000);
+  assert.deepEqual(config(), { "retention.ms": "6" });
+});
+
+Deno.test("A topic that is restored under its KafkaTopic keeps its lifted retention", async () => {
+  const world = await World.start();
+  await world.make("orders", { config: { "retention.ms": 5 } });
+  world.topics.clientMakes("orders", 1, new Map([["retention.ms", "-1"]]));
+  await world.pass(2000);
+  assert.equal(await world.reason("orders"), "Ready");
+  assert.equal(world.topics.get("orders")!.config.get("retention.ms"), "-1");
+});
