@@ -105,7 +105,7 @@ Deno.test("On a full volume, deleted, excess and expired records leave the activ
       assert.equal(await alterCordoned(wire, [home]), ErrorCode.NONE);
       await wire.createTopic("t");
       let timestamp = Date.now() - 24 * 3_600_000;
-      const batch = () => buildBatch({ timestamp: timestamp += 60_000, records: [{ value: "x".repeat(200_000) }] });
+      const batch = () => buildBatch({ timestamp: timestamp += 1000, records: [{ value: "x".repeat(200_000) }] });
       const produced = async () => (await wire.produce("t", batch())).errorCode === ErrorCode.NONE;
       const end = async () => (await wire.listOffset("t", -1)).offset;
       const freeBytes = () => statfs(other).then(({ bavail, bsize }) => bavail * bsize);
@@ -135,8 +135,8 @@ Deno.test("On a full volume, deleted, excess and expired records leave the activ
       await until(async () => await produced() && await end() === expiredEnd, "old records");
       timestamp = Date.now() - 2 * 3_600_000;
       for (let i = 0; i < 3; i++) await until(produced, "recent records");
-      await adminText("topics alter t --config retention.ms=3h", { port: wire.port });
       await Deno.writeFile(`${other}/filler`, new Uint8Array(await freeBytes() - (4 << 20)));
+      await adminText("topics alter t --config retention.ms=3h", { port: wire.port });
       await until(async () => await freeBytes() > 10 << 20, "a lower retention.ms to free space");
       assert.equal((await wire.listOffset("t", -2)).offset, expiredEnd);
     },
