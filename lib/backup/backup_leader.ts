@@ -295,10 +295,17 @@ export class BackupLeader {
     if (last === 0 && !dropsFormer) return;
     const isExpired = (name: string) =>
       numberOfIncrement(name) <= last || (dropsFormer && parseInt(name) < state.timeline);
-    const expired = (await stores.names(url, INCREMENTS)).filter(isExpired).map((name) => INCREMENTS + name);
+    // A versioned bucket keeps a marker for each deleted object, and a listing across a million of them times out.
+    const listedAfter = url.startsWith("s3:") && state.expiredUpTo?.url === url ? state.expiredUpTo.key : INCREMENTS;
+    const names = await stores.names(url, INCREMENTS, listedAfter.slice(INCREMENTS.length));
+    const expired = names.filter(isExpired).map((name) => INCREMENTS + name);
     const isAbandoned = (id: string) => timelineOf(id) < state.timeline && !state.backups.some((one) => one.id === id);
     const abandoned = dropsFormer ? (await stores.ids(url)).filter(isAbandoned).map(backupKey) : [];
-    if (await this.#ownership.mayDelete(state, url)) await stores.delete(url, [...abandoned, ...expired]);
+    if (!await this.#ownership.mayDelete(state, url)) return;
+    await stores.delete(url, [...abandoned, ...expired]);
+    const firstKept = names.findIndex((name) => !isExpired(name));
+    const key = (firstKept < 0 ? expired : expired.slice(0, firstKept)).at(-1);
+    if (key !== undefined) await this.update(() => ({ expiredUpTo: { url, key } }));
   }
 
   /** For how long incremental backups are kept; 0 if there has never been any. */

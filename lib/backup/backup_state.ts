@@ -48,6 +48,8 @@ const stateSchema = z.object({
   /** The content hash of the latest backup's snapshot. If a new snapshot has the same hash, nothing has changed. */
   digest: z.string().optional(),
   sweptMs: z.number(),
+  /** The last deleted incremental backup before which the repository has no other. */
+  expiredUpTo: placeSchema.optional(),
   /** The keys of missing or damaged objects. A key is removed once a new backup no longer refers to it. */
   lost: z.array(z.string()),
   /** This cluster's pins in other repositories; see `pins.ts`. */
