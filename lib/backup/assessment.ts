@@ -13,7 +13,7 @@ import { ignoreLost } from "../storage/remote/object_store.ts";
 import { CLUSTER_FOLDER, journalEntries } from "../volume/layout.ts";
 import { Chain } from "./increments/chain.ts";
 import { type FoundTimeline, readHistory } from "./increments/history.ts";
-import { findPoint, type Point, type PointQuery } from "./increments/point.ts";
+import { findPoint, leadsIntoSpan, type Point, type PointQuery } from "./increments/point.ts";
 import { Inventory } from "./repository/inventory.ts";
 import { type Gap, readTopics } from "./repository/layout.ts";
 import type { SharedProgress } from "./repository/progress.ts";
@@ -163,8 +163,7 @@ class Search {
     for (const [at, id] of ids.entries()) {
       if (timeMs === undefined && topic === undefined) return start;
       const backup = await repository.backup(backupKey(id)).catch(ignoreLost);
-      const isTooLate = (backup?.takenMs ?? timeOfBackup(id)) > (timeMs ?? Infinity);
-      if (!isTooLate) {
+      if (!await this.#isTooLate(backup, start, ids.slice(at))) {
         if (topic === undefined) return start;
         const topics = backup && await readTopics(repository, backup).catch(ignoreLost);
         if (!topics) continue;
@@ -183,6 +182,25 @@ class Search {
       return `${this.#url} has no backup from before that time${oldest}`;
     }
     return `no readable ${backup} in ${this.#url} has a topic ${topic}${timeMs === undefined ? "" : " at that time"}`;
+  }
+
+  /**
+   * Returns whether a base backup was made after the query's time, allowing for a clock that was wrong for a while.
+   * @param backup undefined if it is lost
+   * @param ids its ID, and then the earlier ones
+   */
+  async #isTooLate(backup: Backup | undefined, { later }: Start, ids: readonly string[]): Promise<boolean> {
+    const untilMs = this.query.timeMs ?? Infinity;
+    const [namedMs, ...earlierMs] = ids.map(timeOfBackup);
+    const takenMs = backup?.takenMs ?? namedMs;
+    const fromMs = Math.max(...earlierMs.filter((timeMs) => timeMs <= untilMs));
+    // After 9:00 and 10:00, a backup of 1970 may be too late for a restore to 9:30: its clock was behind.
+    const wasBehind = takenMs < fromMs && earlierMs.some((timeMs) => timeMs > untilMs);
+    if (takenMs <= untilMs && !wasBehind) return false;
+    if (backup === undefined) return true;
+    const chain = new Chain(this.repository, backup, this.#timeline.lineage);
+    const query = { fromMs, untilMs, last: later?.chain?.after, expected: this.#expected?.increment };
+    return !await leadsIntoSpan(chain, query).catch(ignoreLost);
   }
 
   async #best(start: Start): Promise<RecoveryPoint | string> {

@@ -317,7 +317,9 @@ export class BackupLeader {
     const { disk, stores, config, clock, dataFolders } = this.options;
     await this.#requireMounted(held.state);
     await this.#ownership.checkRepository(held);
-    await held.save({ sweptMs: Math.max(clock.wallMs(), held.state.sweptMs + 1) });
+    // Each run needs a time of its own. A time from a clock that was ahead must not stay: every run would seem due.
+    const nowMs = clock.wallMs();
+    await held.save({ sweptMs: nowMs === held.state.sweptMs ? nowMs + 1 : nowMs });
     // Until the first backup at a new URL, the state describes the repository at the old URL.
     const configured = repositoryUrl(config, held.state);
     const url = configured === (held.state.url ?? configured) ? configured : null;

@@ -3,7 +3,7 @@
 import { intersection } from "../../base/offset_range.ts";
 import type { TopicDefinition } from "../../cluster/topics/deleted_topics.ts";
 import { partitionKey } from "../../partition_state.ts";
-import { isLost, type LostObjectError } from "../../storage/remote/object_store.ts";
+import { ignoreLost, isLost, type LostObjectError } from "../../storage/remote/object_store.ts";
 import {
   type Coverage,
   type Gap,
@@ -30,7 +30,7 @@ export interface Point extends Pick<Increment, "number" | "takenMs" | "latestBac
 }
 
 export interface PointQuery {
-  /** Ignore the incremental backups taken after this time, in wall-clock ms. Default: no limit. */
+  /** End at the last incremental backup taken up to this time, in wall-clock ms. Default: no limit. */
   readonly untilMs?: number | undefined;
   /** The number of the last incremental backup to consider. Default: the last that the object store lists. */
   readonly last?: number | undefined;
@@ -61,10 +61,17 @@ export async function findPoint(chain: Chain, query: PointQuery): Promise<Point>
   let loss: LostObjectError | undefined;
   try {
     const listed = await chain.list();
-    const last = backup.chain === undefined ? 0 : query.last ?? Math.max(listed.last, query.expected ?? 0);
+    const last = lastNumberOf(chain, listed.last, query);
+    // Up to this number, a time that is too late is known to come from a wrong clock.
+    let correction = 0;
+    let reachedMs = backup.takenMs > untilMs ? -Infinity : backup.takenMs;
     for await (const increment of chain.increments({ last, readsAll: leftBytes === Infinity })) {
       const { number, takenMs, latestBackupId, parts } = increment;
-      if (takenMs > untilMs) break;
+      if (takenMs > untilMs && number > correction) {
+        correction = await findCorrection(chain, increment, { fromMs: reachedMs, untilMs, last }) ?? 0;
+        if (correction === 0) break;
+      }
+      if (takenMs <= untilMs) reachedMs = takenMs;
       const bytes = parts.reduce((sum, { length }) => sum + length, 0);
       const isDoubted = parts.some(({ key }) => !listed.keys.has(key) || suspects.includes(key));
       if (leftBytes > 0 || isDoubted) await Array.fromAsync(increment.readParts(), () => {});
@@ -82,6 +89,57 @@ export async function findPoint(chain: Chain, query: PointQuery): Promise<Point>
     loss = error;
   }
   return { ...found, gaps: logs.gaps(found.topics, leftOut), loss, unreadBytes };
+}
+
+/**
+ * Returns whether the incremental backups lead to a wanted time, although their base backup's time is outside the span.
+ * The base backup was then made with a wrong clock.
+ * @param query its `fromMs` is the latest time of an earlier base backup that is not too late
+ * @throws {StoreError}
+ */
+export async function leadsIntoSpan(
+  chain: Chain,
+  query: Pick<PointQuery, "last" | "expected"> & Pick<Span, "fromMs" | "untilMs">,
+): Promise<boolean> {
+  const last = lastNumberOf(chain, query.last ?? (await chain.list()).last, query);
+  const outside = { number: chain.after, takenMs: chain.backup.takenMs };
+  return await findCorrection(chain, outside, { ...query, last }) !== undefined;
+}
+
+function lastNumberOf(
+  { backup }: Chain,
+  listed: number,
+  { last, expected = 0 }: Pick<PointQuery, "last" | "expected">,
+): number {
+  return backup.chain === undefined ? 0 : last ?? Math.max(listed, expected);
+}
+
+/** The times that are wanted, in wall-clock ms, and the number of the last incremental backup to consider. */
+interface Span {
+  readonly fromMs: number;
+  readonly untilMs: number;
+  readonly last: number;
+}
+
+/**
+ * Returns the number of the first incremental backup after a point outside the span, whose time is within the span
+ * again. For example, the times are 10:00, next year, 10:05: a restore to 10:10 must pass the second. A time before
+ * `fromMs` does not count, since there it is the later clock that was wrong.
+ */
+async function findCorrection(
+  chain: Chain,
+  outside: Pick<Increment, "number" | "takenMs">,
+  { fromMs, untilMs, last }: Span,
+): Promise<number | undefined> {
+  if (outside.takenMs > untilMs) {
+    // Normally the clock has never gone back, which one request shows.
+    const end = last > outside.number ? await chain.read(last).catch(ignoreLost) : undefined;
+    if (end === undefined || end.takenMs >= outside.takenMs) return undefined;
+  }
+  for (let number = outside.number + 1; number <= last; number++) {
+    const { takenMs } = await chain.read(number);
+    if (fromMs <= takenMs && takenMs <= untilMs) return number;
+  }
 }
 
 interface LogEnd {

@@ -127,7 +127,8 @@ export class Backups {
   readonly #scheduled = new Mutex();
   readonly #heartbeats = new Mutex();
   readonly #check: StoreCheck;
-  /** These four are monotonic. */
+  /** These five are monotonic. */
+  #collectedMs = -Infinity;
   #nextHeartbeatMs = -Infinity;
   #retryAtMs = -Infinity;
   #tickedMs = Infinity;
@@ -295,7 +296,10 @@ export class Backups {
     if (intervalMs > 0 && (hasPassed(waitMs, currentMs) || url !== this.#url)) {
       await this.#backUp({}).catch(postpone);
     }
-    if (!hasPassed(gcIntervalMs(config), sweptMs) || !this.#reading.isIdle) return;
+    // The time between two runs lets other clusters pin what they need, so a jump of the clock must not shorten it.
+    const isGcDue = hasPassed(gcIntervalMs(config), sweptMs) &&
+      clock.monotonicMs() - this.#collectedMs >= gcIntervalMs(config);
+    if (!isGcDue || !this.#reading.isIdle) return;
     if (this.#url !== null || pins.length > 0) this.#reading.run(() => this.#collectGarbage()).catch(postpone);
   }
 
@@ -328,10 +332,11 @@ export class Backups {
   /** What the object store must have. */
   get #uploaded(): Pick<Heartbeat, "backupId" | "increment" | "currentMs"> {
     const { backups, currentMs } = this.#backupLeader.state!;
+    const nowMs = this.options.clock.wallMs();
     return {
       backupId: backups.at(-1)?.id ?? "",
       increment: this.#archiver.lastNumber,
-      currentMs: Math.min(Math.max(currentMs, this.#archiver.currentMs), this.options.clock.wallMs()),
+      currentMs: Math.max(0, ...[currentMs, this.#archiver.currentMs].filter((timeMs) => timeMs <= nowMs)),
     };
   }
 
@@ -371,10 +376,12 @@ export class Backups {
   }
 
   async #collectGarbage(): Promise<void> {
+    const startMs = this.options.clock.monotonicMs();
     const objects = await this.#reporting(
       "backup garbage collection",
       this.#tracked("collecting garbage", (shared) => this.#backupLeader.collectGarbage(shared)),
     );
+    this.#collectedMs = startMs;
     this.#counts.deletedObjects += objects;
     if (objects > 0) this.options.logger.info("unused objects deleted", { objects });
   }
@@ -550,13 +557,14 @@ export class Backups {
     };
   }
 
+  /** A time in the future comes from a clock that was wrong, and must not make the backup look up to date. */
   get #ageMs(): number {
-    return Math.max(0, this.options.clock.wallMs() - this.#backupLeader.state!.currentMs);
+    return Math.abs(this.options.clock.wallMs() - this.#backupLeader.state!.currentMs);
   }
 
   /** The current RPO: an upper bound on the age of the records that are not in the object store yet. */
   get #lagMs(): number {
-    return Math.min(this.#ageMs, Math.max(0, this.options.clock.wallMs() - this.#archiver.currentMs));
+    return Math.min(this.#ageMs, Math.abs(this.options.clock.wallMs() - this.#archiver.currentMs));
   }
 
   *metrics(): Iterable<Metric> {
