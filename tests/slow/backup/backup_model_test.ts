@@ -26,6 +26,8 @@ const ACCIDENTS = [
   "damageVolume",
   "damageVolume",
   "loseObject",
+  "refuseReads",
+  "refuseBrokersReads",
   "jumpClock",
   "crash",
   "restore",
@@ -52,4 +54,13 @@ Deno.test("After each random operation or failure, backed-up records are restora
     } catch (cause) {
       throw new Error(`after ${steps.join(", ")}: ${cause}`, { cause });
     }
+  }));
+
+Deno.test("Refused reads lose no record, whichever steps the seeds above have chosen", () =>
+  forEachSeed(2, async (seed) => {
+    await using history = new History(seed);
+    await history.begin();
+    for (const step of ["tier", "refuseReads", "refuseBrokersReads"] as const) await history[step]();
+    await history.assertServed();
+    await history.assertRecoverable();
   }));

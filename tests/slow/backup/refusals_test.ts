@@ -86,6 +86,8 @@ Deno.test("A read that is refused or throttled ends each command with the server
   const promote = `promote --data ${bucket.laggingStandby} --wait 1ms --yes --accept-data-loss`;
   s3.intercept = S3_FAILURES.SlowDown;
   await bucket.assertEndsWith(/is throttled: HTTP 503, SlowDown/, `${promote} --timeout 3s`);
+  s3.intercept = ({ method }) => method === "PUT" ? S3_FAILURES.SlowDown() : undefined;
+  await bucket.assertEndsWith(/is throttled: HTTP 503, SlowDown/, `${promote} --timeout 3s`);
   s3.intercept = (request) => reads("promotions")(request) ? S3_FAILURES.InternalError() : undefined;
   await bucket.assertEndsWith(/HTTP 500, InternalError/, promote);
 

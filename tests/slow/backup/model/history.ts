@@ -9,6 +9,7 @@ import { basename } from "node:path";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
 import type { StaticSettings } from "../../../../lib/config/broker_config.ts";
 import { buildBatch } from "../../../../lib/protocol/records/record.ts";
+import { S3_FAILURES, S3Mock } from "../../../support/backup/s3_mock.ts";
 import { archived, pathsIn } from "../../../support/backup/support.ts";
 import { steadyClock } from "../../../support/brokers/steady_clock.ts";
 import { TransactionalClient } from "../../../support/clients/transactional_client.ts";
@@ -28,6 +29,13 @@ const CONFIGS: Record<TopicModel["kind"], Record<string, string>> = {
   plain: {},
   tiered: { "remote.storage.enable": "true", "local.retention.bytes": "1" },
   compacted: { "cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0" },
+};
+
+/** The settings of a drill, which only serves. */
+const IDLE = {
+  "backup.interval.ms": 0,
+  "backup.sweep.interval.ms": DAY_MS,
+  "remote.log.manager.task.interval.ms": DAY_MS,
 };
 
 /** A snapshot or a backup. */
@@ -208,7 +216,7 @@ export class History implements AsyncDisposable {
   async failOver({ isPlanned = false } = {}): Promise<void> {
     if (pathsIn(this.#standby, /standby.json$/).length === 0) await this.follow();
     await (isPlanned ? this.write() : this.archive().then(() => this.#site.crash()));
-    await admin(`promote --data ${this.#standby}${isPlanned ? " --yes --wait 1m" : " --wait 1ms"}`);
+    await admin(`promote --data ${this.#standby} --yes --wait ${isPlanned ? "1m" : "1ms"}`);
     await (isPlanned ? this.#site.stop() : Deno.remove(this.#folder, { recursive: true }));
     [this.#folder, this.#standby] = [this.#standby, this.#folder];
     await this.#start();
@@ -331,6 +339,55 @@ export class History implements AsyncDisposable {
     await this.backUp();
   }
 
+  /**
+   * The object store refuses or throttles the reads of some intact objects. Each command must then either fail with the
+   * server's words, or give the whole result.
+   */
+  async refuseReads(): Promise<void> {
+    await this.backUp();
+    await this.#site.stop();
+    const { url, topics } = this.#backups.at(-1)!;
+    await using s3 = new S3Mock(this.#store);
+    const from = `${s3.url}/${basename(url)}`;
+    const code = this.random.pick(["SlowDown", "AccessDenied", "InvalidObjectState", "InternalError"] as const);
+    const paths = pathsIn(new URL(url).pathname, /\/(backups|data|trimmed|increments|promotions)\//);
+    const refused = Array.from({ length: 4 }, () => this.random.pick(paths));
+    let refusalsLeft = this.random.pick([3, Infinity]);
+    s3.intercept = ({ method, isListing, key }) => {
+      const isMeant = method === "GET" && !isListing && refused.includes(`${this.#store}/${key}`);
+      if (isMeant && refusalsLeft-- > 0) return S3_FAILURES[code]();
+    };
+    const succeeds = async (command: string) => {
+      const { code: exitCode, out, err } = await tryAdmin(`${command} --timeout 6s`, s3);
+      assert.doesNotMatch(out + err, /damaged|missing|accept-data-loss/, command);
+      if (exitCode !== 0) assert.match(err, new RegExp(code), command);
+      return exitCode === 0;
+    };
+    await succeeds(`backup verify ${from}`);
+    await this.#withoutNewPins(async () => {
+      const folder = this.#newFolder();
+      if (!await succeeds(`restore ${from} --data ${folder} --drill --accept-data-loss`)) return;
+      s3.intercept = () => {};
+      await using site = await Site.start(folder, { ...this.#settings, ...IDLE }, 0, s3.environment);
+      for (const topic of topics) await assertHolds(site.wire, topic);
+    });
+    await this.#start();
+  }
+
+  /** While the broker cannot read intact objects, it verifies, tiers, collects garbage and is told to accept losses. */
+  async refuseBrokersReads(): Promise<void> {
+    await this.tier();
+    await this.write();
+    const paths = pathsIn(this.#store, /\/(data|trimmed)\//);
+    this.#site.refusedPaths = paths.filter(() => this.random.chance(0.5));
+    for (const command of ["backup verify", "backup run --accept-data-loss", "backup status"]) {
+      const { out, err } = await tryAdmin(command, this.#site);
+      assert.doesNotMatch(out + err, /damaged|missing/, command);
+    }
+    this.#site.refusedPaths = [];
+    await this.backUp();
+  }
+
   async jumpClock(): Promise<void> {
     this.#points = [];
     await this.#site.stop();
@@ -419,12 +476,7 @@ export class History implements AsyncDisposable {
     return this.#withoutNewPins(async () => {
       const folder = this.#newFolder();
       await admin(`restore ${from} --data ${folder} --drill`);
-      const idle = {
-        "backup.interval.ms": 0,
-        "backup.sweep.interval.ms": DAY_MS,
-        "remote.log.manager.task.interval.ms": DAY_MS,
-      };
-      await using site = await Site.start(folder, { ...this.#settings, ...idle });
+      await using site = await Site.start(folder, { ...this.#settings, ...IDLE });
       await check(site);
     });
   }

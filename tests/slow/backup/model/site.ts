@@ -22,9 +22,16 @@ export class Site implements AsyncDisposable {
   internals!: BrokerInternals;
   /** After so many further calls, the broker reaches neither the volume nor the object store. */
   callsUntilCrash = Infinity;
+  /** The files that cannot be opened or read, although they are intact. */
+  refusedPaths: readonly string[] = [];
 
   /** @param aheadMs how far the wall clock is wrong */
-  static async start(folder: string, settings: StaticSettings, aheadMs = 0): Promise<Site> {
+  static async start(
+    folder: string,
+    settings: StaticSettings,
+    aheadMs = 0,
+    variables: Record<string, string> = {},
+  ): Promise<Site> {
     const site = new Site();
     const clock: Clock = { ...fastClock(SPEED), wallMs: () => steadyClock.wallMs() + aheadMs };
     const write = (line: string) => isReplay && console.log(line.trimEnd());
@@ -32,6 +39,7 @@ export class Site implements AsyncDisposable {
     site.wire = await WireBroker.start({ ...patient, ...settings, "log.dir": folder }, {
       clock,
       locks,
+      variables,
       disk: site.#mortal<Disk>(realDisk),
       logger: createLogger({ level: "warn", format: "text", clock, write }),
       instruments: { coordinatorClock: steadyClock, wrap: (handler) => handler, attach: (all) => site.internals = all },
@@ -63,8 +71,12 @@ export class Site implements AsyncDisposable {
 
   /** Wraps a disk or a handle. A dead process loses no page cache, so syncs would only cost time. */
   #mortal<T extends object>(target: T): T {
-    return intercept(target, async ({ name, proceed }) => {
+    return intercept(target, async ({ name, args, proceed }) => {
       if (name !== "close" && this.callsUntilCrash-- <= 0) throw new DiskError("io", name, "after the crash");
+      const path = String(args[0]);
+      if (["open", "readFile"].includes(name) && this.refusedPaths.includes(path)) {
+        throw new DiskError("io", name, path);
+      }
       if (name === "sync" || name === "syncFolder") return;
       const result = await proceed();
       return name === "open" ? this.#mortal(result as object) : result;
