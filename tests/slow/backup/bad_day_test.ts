@@ -93,7 +93,7 @@ Deno.test("A restored cluster reuses the repository without a full upload, and i
   await lost.stop();
   const before = sites.objects(/./);
   const folder = sites.folder();
-  assert.match((await tryAdmin(`restore ${sites.store.url} --data ${folder} --wait 1ms`)).out, /^Took over from/);
+  assert.match((await tryAdmin(`restore ${sites.store.url} --data ${folder} --wait 1ms --yes`)).out, /^Took over from/);
   const site = await sites.serve(folder);
   await write(site, "t", "d");
   await admin("backup run", site);
@@ -103,7 +103,7 @@ Deno.test("A restored cluster reuses the repository without a full upload, and i
   await follow(`${sites.store.url} --data ${standby}`);
   await assertRefused(/old site is running/, `promote --data ${standby} --wait 1m`);
   await site.stop();
-  await admin(`promote --data ${standby} --wait 1ms`);
+  await admin(`promote --data ${standby} --wait 1ms --yes`);
   assert.equal(await textOf(await sites.start(standby)), "abcd");
 });
 
@@ -118,7 +118,7 @@ Deno.test("restore --to-datetime can be repeated with a later time until backup.
   await first.stop();
   const restored = async (time: string, settings = {}) => {
     const folder = sites.folder();
-    await admin(`restore ${sites.store.url} --data ${folder} --wait 1ms --to-datetime ${time}`);
+    await admin(`restore ${sites.store.url} --data ${folder} --wait 1ms --yes --to-datetime ${time}`);
     return await sites.serve(folder, settings);
   };
   const second = await restored(early, { "backup.sweep.interval.ms": 1 });
@@ -158,7 +158,7 @@ Deno.test("promote --accept-data-loss works during an object store outage, and f
     const drill = sites.folder();
     await admin(`promote --data ${folder} --drill ${drill} --accept-data-loss`);
     assert.equal(await textOf(await sites.start(drill)), "abc");
-    assert.match((await tryAdmin(`promote --data ${folder} --accept-data-loss`)).out, lacking);
+    assert.match((await tryAdmin(`promote --data ${folder} --accept-data-loss --yes`)).out, lacking);
     const site = await sites.start(folder, { "remote.fetch.max.wait.ms": 60_000 });
     assert.equal(await textOf(site), "abc");
     await write(site, "t", "d");
@@ -217,7 +217,7 @@ Deno.test("A site promoted during an object store outage fences the old site, ev
   const old = await siteWith(sites, "a");
   const folder = await sites.standby();
   const site = await withoutStore(sites, async () => {
-    await admin(`promote --data ${folder} --accept-data-loss`);
+    await admin(`promote --data ${folder} --accept-data-loss --yes`);
     const site = await sites.serve(folder, { "backup.url": `file://${sites.folder()}` });
     assert.match((await tryAdmin("health", site)).out, /this site's promotion is not recorded/);
     return site;
@@ -240,7 +240,7 @@ Deno.test("promote fails if the old site still uploads but does not answer the h
     },
   };
   const options = { ...promotionOptions(folder, disk), clock: fastClock(10), waitMs: 20_000 };
-  await assert.rejects(keepAlive(promote(options)), /still uploads/);
+  await assert.rejects(keepAlive(promote({ ...options, confirmed: "all but stopping a site" })), /still uploads/);
 });
 
 Deno.test("A backup from a copied data folder does not mark the running original's repository as moved", async () => {
@@ -259,7 +259,7 @@ Deno.test("restore finds a promoted site's backups without the promotion objects
   await using sites = new Sites(10);
   await (await siteWith(sites, "a")).stop();
   const folder = await sites.standby();
-  await admin(`promote --data ${folder} --wait 1ms`);
+  await admin(`promote --data ${folder} --wait 1ms --yes`);
   const site = await sites.serve(folder);
   for (const letter of "bc") {
     await write(site, "t", letter);

@@ -208,7 +208,7 @@ async function checkCommands(history: History, path: string): Promise<void> {
   if (restored && !path.endsWith("1.done")) assert.deepEqual(diverged.partitions, []);
 
   const standby = history.copyOf(history.standbyFolder);
-  const promoted = await ask(`promote --data ${standby} --wait 1ms`);
+  const promoted = await ask(`promote --data ${standby} --wait 1ms --yes`);
   if (promoted.isFine) await history.assertServes(standby, EVERYTHING);
   else assert.match(promoted.err, /:\n(- tiered\/0 lacks.*\n)+Add/, "the standby has all but the tiered records");
 }
@@ -224,7 +224,7 @@ async function checkCluster(history: History): Promise<void> {
 /** A promotion must not trust the objects that its standby has never read. */
 async function checkLaggingStandby(history: History): Promise<void> {
   const standby = history.copyOf(history.laggingStandby);
-  const promoted = await ask(`promote --data ${standby} --wait 1ms`);
+  const promoted = await ask(`promote --data ${standby} --wait 1ms --yes`);
   if (promoted.isFine) await history.assertServes(standby, promoted.json);
   else assert.match(promoted.err, /--accept-data-loss/);
 }

@@ -20,6 +20,7 @@ import { batchOf } from "../../support/brokers/wire_broker.ts";
 import { startCommand } from "../../support/clients/record_commands.ts";
 import { admin, tryAdmin } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
+import { run } from "../../support/processes/command_line.ts";
 import { record, Rest } from "../../support/schemas/rest.ts";
 
 const bytesOf = (paths: readonly string[]) => paths.reduce((sum, path) => sum + Deno.statSync(path).size, 0);
@@ -85,7 +86,7 @@ Deno.test("An isolated old site cannot change the promoted site's backups, and d
   await archived(old);
   const folder = await sites.standby();
   old.faults.isStoreAway = true;
-  assert.equal((await admin(`promote --data ${folder} --wait 1ms`)).isLossless, false);
+  assert.equal((await admin(`promote --data ${folder} --wait 1ms --yes`)).isLossless, false);
   await spanning.end(true);
   await (await transaction(old, "X")).end(false);
   await transaction(old, "O");
@@ -132,7 +133,7 @@ Deno.test("diverged exports the schemas that only the old site has, so that its 
   await rest.register("t-value", record("T", { to: ["null", "City"] }), { references });
   await at(old, "produce t --schema t-value", '{"to":{}}');
   await old.stop();
-  await admin(`promote --data ${folder} --wait 1ms`);
+  await admin(`promote --data ${folder} --wait 1ms --yes`);
 
   await assertRefused(/1 record, 1 schema.*--accept-data-loss/, `standby ${sites.store.url} --data ${old.data} --once`);
   const file = `${sites.folder()}/lost`;
@@ -141,7 +142,8 @@ Deno.test("diverged exports the schemas that only the old site has, so that its 
   const site = await sites.start(folder);
   await Rest.of(site.broker).register("t-value", record("T", { other: ["null", "int"] }));
   await at(site, `schemas import ${file} --context old`);
-  await at(site, `produce t --json ${file}`);
+  const { code, err } = await startCommand(`127.0.0.1:${site.port}`, `produce t --json ${file}`, []).ended;
+  assert.deepEqual([code, err], [0, "Skipped 1 line of schemas.\n"]);
   assert.equal(await at(site, "consume t"), '{"to":{}}\n');
 });
 
@@ -163,7 +165,7 @@ Deno.test("restore ignores objects from the old site that arrive after a promoti
     bytes: Deno.readFileSync(path),
   }));
   for (const { path } of late) Deno.removeSync(path);
-  const { url } = await admin(`promote --data ${folder} --wait 1ms`);
+  const { url } = await admin(`promote --data ${folder} --wait 1ms --yes`);
   for (const { path, bytes } of late) Deno.writeFileSync(path, bytes);
   const site = await sites.serve(folder);
   await write(site, "t", "b");
@@ -180,12 +182,13 @@ Deno.test("Exactly one of two concurrent promotions succeeds, and the other site
   await write(old, "t", "a");
   await old.stop();
   const folders = [await sites.standby(), await sites.standby()];
-  const codes = await Promise.all(
-    folders.map(async (folder) => (await tryAdmin(`promote --data ${folder} --wait 1ms`)).code),
-  );
+  // With --yes, the slower promotion would replace the faster one if that had already finished.
+  const confirm = (question: string) => !question.includes("Another folder has taken over");
+  const tryPromote = (folder: string) => run(["admin", "promote", "--data", folder, "--wait", "1ms"], { confirm });
+  const codes = await Promise.all(folders.map(async (folder) => (await tryPromote(folder)).code));
   assert.deepEqual(codes.toSorted(), [0, 1]);
   const [winner, loser] = codes[0] === 0 ? folders : folders.toReversed();
-  await assertRefused(/Another folder has taken over/, `promote --data ${loser} --wait 1ms`);
+  assert.match((await tryPromote(loser)).err, /Another folder has taken over/);
   await assert.rejects(sites.start(loser), /belongs to a standby/);
   assert.deepEqual(pathsIn(loser, /\.log$/), []);
   await write(await sites.serve(winner), "t", "b");
@@ -218,7 +221,8 @@ Deno.test("promote --drill, and a rejected promote, do not affect the running si
   await assertRefused(/old site is running.*--yes/, `promote --data ${folder} --wait 1m`);
   await write(site, "t", "d");
   await site.stop();
-  await assert.rejects(promote(promotionOptions(folder, disk)), /does not support conditional writes/);
+  const options = { ...promotionOptions(folder, disk), confirmed: undefined, answered: ["retiring"] as const };
+  await assert.rejects(promote(options), /does not support conditional writes/);
   assert.equal(await textOf(await sites.start(site.data)), "abcd");
 });
 
@@ -233,8 +237,8 @@ Deno.test("promote requires --accept-data-loss if an incremental backup is missi
   const { url } = await admin("backup status", site);
   await site.stop();
   Deno.removeSync(pathsIn(new URL(url).pathname, INCREMENT).at(-2)!);
-  await assertRefused(/last consistent point/, `promote --data ${folder} --wait 1ms`);
-  await admin(`promote --data ${folder} --accept-data-loss --wait 1ms`);
+  await assertRefused(/last consistent point/, `promote --data ${folder} --wait 1ms --yes`);
+  await admin(`promote --data ${folder} --accept-data-loss --wait 1ms --yes`);
   assert.equal(await textOf(await sites.serve(folder)), "abc");
 });
 
@@ -249,7 +253,7 @@ Deno.test("standby refuses to overwrite an old site's records that the object st
   await old.stop();
   Deno.removeSync(sites.objects(/\/data\//).find((path) => bytesOf([path]) > 4e6)!);
   await assertRefused(/missing/, `standby ${sites.store.url} --data ${folder} --once`);
-  await admin(`promote --data ${folder} --accept-data-loss --wait 1ms`);
+  await admin(`promote --data ${folder} --accept-data-loss --wait 1ms --yes`);
   await assertRefused(/has 5 records.*--accept-data-loss/, `standby ${sites.store.url} --data ${old.data} --once`);
 });
 
@@ -271,7 +275,7 @@ for (const cluster of ["its cluster", "a promoted cluster"]) {
     await site.stop();
     let { data } = site;
     if (cluster === "a promoted cluster") {
-      await admin(`promote --data ${data = await sites.standby()} --wait 1ms`);
+      await admin(`promote --data ${data = await sites.standby()} --wait 1ms --yes`);
       await (await sites.serve(data)).stop();
     }
     const moved = sites.folder();
@@ -283,7 +287,7 @@ for (const cluster of ["its cluster", "a promoted cluster"]) {
       new RegExp(`has continued its backups in ${url}`),
       `standby ${sites.store.url} --data ${folder} --once`,
     );
-    await assertRefused(/has continued its backups in/, `promote --data ${folder} --wait 1ms`);
+    await assertRefused(/has continued its backups in/, `promote --data ${folder} --wait 1ms --yes`);
     await follow(`${url} --data ${folder}`);
   });
 }

@@ -64,8 +64,8 @@ export async function loseSite({ url: bucket, environment }: S3Server, fate: "de
     await Promise.all(brokers.map((broker) => broker.kill()));
     await Deno.remove(first, { recursive: true });
   }
-  const wait = fate === "alive" ? " --yes --wait 1m" : "";
-  const { takenMs, isLossless } = await admin(`promote --data ${second}${wait}`, { environment });
+  const wait = fate === "alive" ? " --wait 1m" : "";
+  const { takenMs, isLossless } = await admin(`promote --data ${second} --yes${wait}`, { environment });
   assert.equal(isLossless, fate === "alive");
   const broker = await start(second);
   assert.equal((await standby.status).code, 0);
