@@ -204,7 +204,7 @@ class Sources {
     try {
       return new Sources(options, state, stores, await stores.history(state.url), outage);
     } catch (error) {
-      if (outage || !(error instanceof StoreError)) throw error;
+      if (outage || !(error instanceof StoreError) || !await stores.isAway(state.url)) throw error;
       return await Sources.open(options, state, mirror, error);
     }
   }
@@ -370,7 +370,7 @@ class Promoter {
       await folder.save({ id, number });
       attempt = await SwitchAttempt.begin({ clock, stores, url, number, id });
     } catch (error) {
-      if (error instanceof StoreError) {
+      if (error instanceof StoreError && error.problem !== "throttled") {
         this.#require(new Question("retiring", retires));
         return await this.#withoutStore(error, mirror);
       }
@@ -469,8 +469,8 @@ class Promoter {
   async #withoutStore(error: StoreError, mirror: Mirror): Promise<PromotionReport> {
     const { options, folder: { state } } = this;
     // A volume that is not mounted looks like an empty store, but its objects are not lost.
-    const listed = await new StoreWork(options, options.access).ids(state.url).catch(ignoreDiskError);
-    if (!listed?.length) this.#sources = await Sources.open(options, state, mirror, error);
+    const { outage, stores } = this.#sources;
+    if (!outage && await stores.isAway(state.url)) this.#sources = await Sources.open(options, state, mirror, error);
     const found = withoutOldSite(await this.#sources.assess(), error);
     const point = requirePoint(found, options.acceptsLosses);
     return await this.folder.finish((await this.#writeFolder(found, point, "unasked", false)).report);
