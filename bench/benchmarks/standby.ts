@@ -111,7 +111,7 @@ async function measure(seconds: number): Promise<void> {
   await kaas(`standby ${s3.url} --data ${second} --once`);
   row("Increments to replay", pathsIn(second, /increments/).length);
   const startMs = performance.now();
-  await kaas(`promote --data ${second}`);
+  await kaas(`promote --data ${second} --yes`);
   const promotedMs = performance.now();
   using client = await RawClient.connect((await start({ dataFolder: second })).port);
   await until(

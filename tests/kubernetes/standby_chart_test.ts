@@ -104,7 +104,7 @@ Deno.test(
     await startCommand(broker.bootstrap, "produce t", ["late\n"]).output();
     await broker.terminate();
     await kaas("standby", store, "--once", "--data", second);
-    await kaas("promote", "--data", second, "--wait=1ms");
+    await kaas("promote", "--data", second, "--wait=1ms", "--yes");
 
     const controller = await startController(old, ["--set=broker.session.timeout.ms=8000"]);
     stack.defer(async () => void await controller.end());

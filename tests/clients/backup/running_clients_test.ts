@@ -65,7 +65,7 @@ for (const part of ["kafka-clients-4.4", "confluent"] as const) {
         for (let restarts = 0; restarts < 3; restarts++) await wire.restart();
         await allRead("lost");
         await wire.stop();
-        await admin(`restore ${store.url} --data ${restored.path} --wait 1ms`);
+        await admin(`restore ${store.url} --data ${restored.path} --wait 1ms --yes`);
         wire = await WireBroker.start({ ...settings, "log.dir": restored.path });
         await allRead("in place of the lost record", "next");
       });

@@ -110,7 +110,7 @@ async function drill({ url, environment }: S3Server): Promise<void> {
   await Promise.all(brokers.map((broker) => broker.kill()));
   await Deno.remove(dataFolder, { recursive: true });
 
-  await admin(`restore ${url}/drill --backup ${id} --data ${dataFolder}`, { environment });
+  await admin(`restore ${url}/drill --backup ${id} --data ${dataFolder} --yes`, { environment });
   const broker = await start(0);
   const restored = bank([broker], processes);
   const ranges = await Promise.all([0, 1].map((at) => restored.teller(at, (count) => count < ACCOUNTS)));

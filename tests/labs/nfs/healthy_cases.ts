@@ -154,7 +154,9 @@ export async function backupsRestore(cluster: LabCluster): Promise<void> {
   await patiently("backup status");
   await patiently("backup verify");
   await Promise.all(brokers.map((broker) => broker.stop("KILL")));
-  await brokers[0].guest.sh(`rm -r ${DATA} && ${kaasInGuest().join(" ")} admin restore file://${MOUNT} --data ${DATA}`);
+  await brokers[0].guest.sh(
+    `rm -r ${DATA} && ${kaasInGuest().join(" ")} admin restore file://${MOUNT} --data ${DATA} --yes`,
+  );
   for (const { guest } of brokers) await guest.sh(`ls ${MOUNT}`);
   await cluster.start();
   assert.deepEqual([await readAll("tiered"), await readAll("copy")], [written, written]);

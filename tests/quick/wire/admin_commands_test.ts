@@ -87,7 +87,7 @@ Deno.test("kaas admin topics creates, lists, describes, expands and deletes topi
     assert.match(await complains(1, "topics", "alter", "orders", "--partitions", "1"), /fewer/);
     assert.match(await complains(1, "topics", "describe", "nowhere"), /there is no topic nowhere/);
 
-    assert.match(await complains(1, "topics", "delete", "orders"), /nothing was deleted/);
+    assert.match(await complains(1, "topics", "delete", "orders"), /Nothing was changed/);
     assert.equal(await says("topics", "delete", "orders", "--yes", "--purge"), "topic orders deleted\n");
     assert.match(await complains(1, "topics", "delete", "orders", "--yes"), /topic orders/);
     assert.equal(await says("topics", "delete", "orders", "--yes", "--if-exists"), "");
@@ -303,7 +303,7 @@ Deno.test("kaas admin delete-records deletes up to an offset given by flags or i
     assert.match(await complains(2, "delete-records", "--from-file", file.path, "--yes"), /expected \{"partitions"/);
     assert.match(
       await complains(1, "delete-records", "--topic", "orders", "--before-offset", "1"),
-      /nothing was deleted/,
+      /Nothing was changed/,
     );
     assert.match(await complains(2, "delete-records", "--topic", "orders"), /--before-offset N/);
     assert.match(await complains(2, ...cut, "--before-offset", "x"), /expected an offset or end/);

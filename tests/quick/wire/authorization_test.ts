@@ -297,7 +297,7 @@ for (const way of ["--bootstrap", "--data"]) {
     assert.match(await acls("test ANONYMOUS --on-cluster --describe", way === "--data" ? 1 : 0), /super\.users/);
     assert.equal(JSON.parse(await acls("list --topic t --json")).length, 3);
     await acls("remove *", 1);
-    await acls("remove * --deny");
+    await acls("remove * --deny --yes");
     await reads(0);
     assert.match(await acls("remove alice --write"), /removed 2 ACLs/);
     for (const wrong of ["--read", "--topic t* --read", "--topic t --operation fly", "--topic t --read --host pc"]) {

@@ -31,7 +31,13 @@ Deno.test("Records round-trip through kaas produce and kaas consume as lines, cu
     await says("consume lines -n 2 -f %t/%p/%o,%k,%K,%V,%h%%\\t"),
     "lines/0/0,k,1,3,a=1=2,b%\tlines/0/1,k,1,-1,a=1=2,b%\t",
   );
-  await says("produce fields -f >%T|%h|%k|%v\\r\\n", ">5|x=1|a|b|c\r", "\n>6|||", Uint8Array.of(0xff, 10), "\r\n");
+  await says(
+    "produce fields --yes -f >%T|%h|%k|%v\\r\\n",
+    ">5|x=1|a|b|c\r",
+    "\n>6|||",
+    Uint8Array.of(0xff, 10),
+    "\r\n",
+  );
   const json = await says("consume fields --json");
   const place = { topic: "fields", partition: 0 };
   assert.deepEqual(json.trim().split("\n").map((line) => JSON.parse(line)), [
@@ -39,7 +45,7 @@ Deno.test("Records round-trip through kaas produce and kaas consume as lines, cu
     { ...place, offset: 1, timestamp: 6, key: null, value: { base64: "/wo=" }, headers: [] },
   ]);
   for (const codec of ["gzip", "snappy", "lz4", "zstd"]) {
-    await says(`produce ${codec} --json -z ${codec}`, json);
+    await says(`produce ${codec} --json --yes -z ${codec}`, json);
     assert.equal(await says(`consume ${codec} --json`), json.replaceAll("fields", codec));
   }
   await says('produce quoted -f %h:"%v"\\n', "é=", Uint8Array.of(0xff), ':"a"\n:"b"');
@@ -57,7 +63,7 @@ Deno.test("Records round-trip through kaas produce and kaas consume as lines, cu
 Deno.test("kaas consume obeys --from and --until, and prints uncommitted records only with --uncommitted", async () => {
   await using wire = await WireBroker.start();
   const { says } = commandsOf(wire);
-  await says("produce t -f %T:%v", `1000:a\n2000:b\n3000:c\n4000:d\n${Date.now()}:e\n`);
+  await says("produce t --yes -f %T:%v", `1000:a\n2000:b\n3000:c\n4000:d\n${Date.now()}:e\n`);
   await wire.deleteRecords("t", 1);
   const cases = {
     "--from 0": "bcde",

@@ -14,7 +14,7 @@ for (const { name } of Deno.readDirSync(BACKUP_FIXTURES)) {
     const url = `${folder.url}/store`;
     const dataFolder = `${folder.path}/data`;
     await admin(`backup verify ${url}`);
-    await admin(`restore ${url} --data ${dataFolder} --wait 1ms`);
+    await admin(`restore ${url} --data ${dataFolder} --wait 1ms --yes`);
     if (name === "0.1.0.tar.gz") {
       const starting = serveFixture(dataFolder).then(({ broker }) => broker.stop());
       await assert.rejects(starting, /lacks the former settings.*--set restore.waived.settings=all/);

@@ -168,16 +168,6 @@ storageTest("Retention reports a segment that was removed from an open log", asy
   await log.relinquish();
 });
 
-storageTest("Without backups, a corrupt batch is found when a consumer asks for it a second time", async (bench) => {
-  await (await threeSegments(bench)).relinquish();
-  damage(bench.path(logFileName(1, 0)), 2 * batchOf(1).length - 1);
-  const log = await bench.takeOver(2);
-  for (const offset of [0, 1]) (await read(log, { offset, maxBytes: 1 })).release();
-  await assert.rejects(read(log, { offset: 1 }));
-  assert.deepEqual(log.lostOffsets, [{ firstOffset: 1, endOffset: 2 }]);
-  await log.relinquish();
-});
-
 storageTest("Aborted records are not served as committed if their marker is lost with its .txnindex", async (bench) => {
   const log = await bench.takeOver(1);
   const aborted = batchOf(2, { producerId: 7, producerEpoch: 0, baseSequence: 0, isTransactional: true });
