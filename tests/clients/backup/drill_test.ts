@@ -37,7 +37,7 @@ Deno.test("The restore guide's commands recover old records after a volume loss,
   await root.serve(`kaas broker --data /data --listen ${address} ${flags}`, () => root.run("kaas admin backup run"));
   root.loseVolume();
 
-  const output = await root.run(drill.join("\n"));
+  const output = await root.run(drill.join("\n").replace(/^kaas restore .*/m, "$& --yes"));
   assert.match(output, /AWS_.*users, passwords, tokens and ACLs went back/s);
   await root.serve(printedCommands(output)[0], async () => {
     await root.run("kaas admin backup run");

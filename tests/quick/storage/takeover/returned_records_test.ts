@@ -6,7 +6,7 @@ import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { contains } from "../../../../lib/base/offset_range.ts";
 import { GIVEN_UP_NAME, logFileName, segmentStem } from "../../../../lib/partition_state.ts";
 import type { PartitionLog } from "../../../../lib/storage/partition_log.ts";
-import { batchOf, type Bench, damage, endMarker, numbers, offsetsOf, produce, read, storageTest } from "../support.ts";
+import { batchOf, type Bench, endMarker, numbers, offsetsOf, produce, read, storageTest } from "../support.ts";
 
 const BASE_OFFSETS = [0, 2, 4];
 const endings = {
