@@ -22,7 +22,8 @@ type Machine = Pick<CommandContext, "environment" | "deviceOf" | "readTextFile">
 
 /**
  * Refuses to create a cluster where a volume is missing, unless `cluster.create.enable` is given. Otherwise notes the
- * folder's mount point. A user without a writable home has only the protection of `/etc/fstab`.
+ * folder's mount point, and forgets a missing one under which a cluster is created on purpose. A user without a
+ * writable home has only the protection of `/etc/fstab`.
  * @throws {CommandFailure} @throws {DiskError}
  */
 export async function requireMounted(machine: Machine, config: BrokerConfig): Promise<void> {
@@ -39,7 +40,8 @@ export async function requireMounted(machine: Machine, config: BrokerConfig): Pr
       : (folder + sep).startsWith(path + sep) && path.length > mountPoint.length;
   const [missing] = [...Object.keys(served), ...await listedMountPoints(machine)].filter(isMissing);
   const isDecided = config.given()["cluster.create.enable"] !== undefined;
-  if (missing !== undefined && !isDecided && !await hasCluster(realDisk, given)) {
+  const lacksVolume = missing !== undefined && !await hasCluster(realDisk, given);
+  if (lacksVolume && !isDecided) {
     throw new CommandFailure(
       `${given} has no cluster, and the volume at ${missing} is not mounted; mount it. To create a new cluster ` +
         "without that volume, start once with cluster.create.enable=true",
@@ -47,9 +49,11 @@ export async function requireMounted(machine: Machine, config: BrokerConfig): Pr
   }
   // With a refusal still to come, what is there now must not replace the note of the real volume.
   if (missing !== undefined && !config.get("cluster.create.enable")) return;
-  if (file === null || mountPoint === dirname(mountPoint) || served[mountPoint] === kind) return;
+  const noted = Object.fromEntries(Object.entries(served).filter(([path]) => !lacksVolume || !isMissing(path)));
+  if (mountPoint !== dirname(mountPoint)) noted[mountPoint] = kind;
+  if (file === null || JSON.stringify(noted) === JSON.stringify(served)) return;
   await realDisk.makeFolder(dirname(file.path))
-    .then(() => file.write(unfenced(realDisk), { ...served, [mountPoint]: kind })).catch(ignoreDiskError);
+    .then(() => file.write(unfenced(realDisk), noted)).catch(ignoreDiskError);
 }
 
 /** Several machines may share a home folder, so each has its own file. */

@@ -32,6 +32,8 @@ Deno.test("A broker creates no second cluster where its volume was, but starts a
   assert.deepEqual(readdirSync(volume), []);
   await serve({ "cluster.create.enable": "true" });
   await assert.rejects(serve(), /already exists/);
+  Deno.removeSync(`${volume}/kaas`, { recursive: true });
+  await serve();
 });
 
 Deno.test("A machine that has never served the volume knows its mount point from /etc/fstab", async () => {
