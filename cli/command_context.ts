@@ -24,8 +24,8 @@ export interface CommandContext {
    * reads the volume keeps `sys`, to recognize NFS.
    */
   readonly giveUp: (...rights: ("env" | "net" | "write" | "sys")[]) => Promise<void>;
-  /** Asks the user for confirmation. Returns false if stdin is not a terminal. */
-  readonly confirm: (question: string) => boolean;
+  /** Asks the user for confirmation. Returns null if stdin is not a terminal. */
+  readonly confirm: (question: string) => boolean | null;
   /** Waits for SIGTERM or SIGINT. Another signal, a second or more later, exits immediately. */
   readonly nextStopSignal: () => Promise<string>;
   /** Passes unhandled errors to `report` instead of exiting. A bug in one request must not take all partitions down. */

@@ -16,6 +16,9 @@ export function requireConsent(
 ): void {
   if (yes) return;
   for (const line of doomed) terminal.err(`${line}\n`);
-  if (confirm(question)) return;
+  const answer = confirm(question);
+  if (answer) return;
+  if (answer === false) throw new CommandFailure("nothing was changed");
+  // Nobody has seen the question, and it may be all that says what the command would do.
   throw new CommandFailure(`${question} Nothing was changed: confirm at the prompt or use --yes`);
 }

@@ -30,7 +30,7 @@ export async function startProcess(): Promise<never> {
     giveUp: async (...rights) => {
       for (const name of rights) await Deno.permissions.revoke({ name });
     },
-    confirm: (question) => Deno.stdin.isTerminal() && globalThis.confirm(question),
+    confirm: (question) => Deno.stdin.isTerminal() ? globalThis.confirm(question) : null,
     nextStopSignal: () => nextStopSignal(Number(environment.KAAS_PARENT_PID)),
     reportUnhandled,
   };

@@ -25,7 +25,7 @@ export function standbyCommand(context: CommandContext) {
       "5s",
     )
     .option("--once", "catch up, and exit")
-    .option(ACCEPT_DATA_LOSS, "discard all that only this folder has: records, schemas, snapshots and deleted topics")
+    .option(ACCEPT_DATA_LOSS, "discard the records and schemas that only this folder has")
     .option("--yes", "do not ask before removing an old site's snapshots and deleted topics")
     // For the Helm chart: if the start would need --accept-data-loss, stay up but unready instead of exiting, so that
     // `kaas diverged` can be run in the same container.

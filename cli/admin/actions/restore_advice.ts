@@ -47,7 +47,8 @@ export async function restoreAdvice(
 }
 
 function startAdvice({ kaas, dataFolder, settings, isSecure }: Restored): string[] {
-  const command = `  ${kaas} broker --data ${shellWord(dataFolder)}`;
+  // The folder has a cluster now, so a broker that finds none there lacks the volume.
+  const command = `  ${kaas} broker --data ${shellWord(dataFolder)} --set cluster.create.enable=false`;
   if (settings === null) {
     return [
       "This backup lacks the brokers' static settings, such as retention, listeners, the authorizer and backup.url.",

@@ -172,9 +172,12 @@ async function readExported({ streams }: CommandContext, file: string): Promise<
     if (chunk.includes(0x0a)) break;
   }
   const [line] = Buffer.concat(read).toString().split("\n", 1);
-  const found = await Promise.try(() => JSON.parse(line).schemas).catch(() => null);
+  const first = await Promise.try(() => JSON.parse(line)).catch(() => null);
+  // An export without schemas begins with a record, or is empty.
+  if (first?.diverged === true || read.every((chunk) => chunk.length === 0)) return [];
+  const found = first?.schemas;
   if (Array.isArray(found) && found.every((one) => typeof one?.subject === "string" && one.id > 0)) return found;
-  throw new CommandFailure(`${file} contains no schemas, or was not written by kaas diverged --export`);
+  throw new CommandFailure(`${file} was not written by kaas diverged --export`);
 }
 
 async function textOf({ streams }: CommandContext, file: string): Promise<string> {

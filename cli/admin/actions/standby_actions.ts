@@ -248,6 +248,7 @@ export async function diverged(
       tables.join("\n")
     }`;
   });
+  if (options.export !== undefined && !options.json) context.terminal.out(`Wrote ${options.export}.\n`);
 }
 
 /** A named file is durable when this resolves. */

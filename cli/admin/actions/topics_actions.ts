@@ -192,20 +192,24 @@ export async function deleteTopics(
 ): Promise<void> {
   await withCluster(context, options, async (client) => {
     const keepsTopics = await client.serves((await client.nodeIds())[0], listDeletedTopicsRequest);
-    const earlier = keepsTopics && options.purge ? await listDeletedTopics(client) : [];
-    requireConsent(
-      context,
-      options,
-      `Delete ${names.join(", ")} and all records in it${options.purge ? ", for good" : ""}?`,
-      recoveryCopyLines([], earlier.filter(({ name }) => names.includes(name))),
+    const deleted = keepsTopics && options.purge ? await listDeletedTopics(client) : [];
+    const earlier = deleted.filter(({ name }) => names.includes(name));
+    // A name that the question leaves out is not sent either, since somebody may create that topic meanwhile.
+    const absent = (options.yes ? [] : (await client.metadata(names)).topics).filter(({ name, errorCode }) =>
+      errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION && !earlier.some((one) => one.name === name)
     );
+    const present = names.filter((name) => !absent.some((one) => one.name === name));
+    if (present.length > 0) {
+      const question = `Delete ${present.join(", ")} and all records in it${options.purge ? ", for good" : ""}?`;
+      requireConsent(context, options, question, recoveryCopyLines([], earlier));
+    }
     const { responses } = await client.controller(deleteTopicsRequest, deleteTopicsResponse, {
-      topics: names.map((name) => ({ name, topicId: ZERO_UUID })),
-      topicNames: names,
+      topics: present.map((name) => ({ name, topicId: ZERO_UUID })),
+      topicNames: present,
       timeoutMs: client.timeoutMs,
     });
     const done: { topic: string; expiresMs: number | null }[] = [];
-    const failed = [];
+    const failed: Failed[] = options.ifExists ? [] : absent;
     const kept = keepsTopics && !options.purge ? await listDeletedTopics(client) : [];
     for (const response of responses) {
       const topic = response.name ?? "";
@@ -231,10 +235,13 @@ export async function deleteTopics(
   });
 }
 
-function failIfAny(
-  failed: readonly { readonly name: string | null; readonly errorCode: number; readonly errorMessage: string | null }[],
-  what: string,
-): void {
+interface Failed {
+  readonly name: string | null;
+  readonly errorCode: number;
+  readonly errorMessage?: string | null;
+}
+
+function failIfAny(failed: readonly Failed[], what: string): void {
   if (failed.length === 0) return;
   const sentences = failed.map(({ name, errorCode, errorMessage }) =>
     new BrokerRefusal(`${what} ${name}`, errorCode, errorMessage).message

@@ -136,7 +136,7 @@ standby:
   enabled: false
   # The name of the repository to follow, if the object store has several.
   repository: ""
-  # Discards the records and schemas that only this old site has.
+  # Discards the records, schemas, snapshots and deleted topics that only this old site has.
   acceptDataLoss: false
 
 networkPolicy:

@@ -180,6 +180,20 @@ class Question extends Error {
 
 const DRILL = "For a second cluster beside it, use --drill.";
 
+type OwnerState = ReturnType<typeof ownerState>;
+
+function retiring(oldSite: OwnerState, best: Assessment["best"]): Question {
+  const retires = `This retires the old site for good, so that its brokers cannot start again; ${oldSite.text}.`;
+  return new Question("retiring", `${retires} ${pointText(best)} ${DRILL}`);
+}
+
+/** The time of the old site's last report may be later than its last backup, and must not be taken for it. */
+function pointText(best: Assessment["best"]): string {
+  return typeof best === "string"
+    ? `Nothing can be restored so far: ${best}.`
+    : `This folder will have its records as of ${new Date(best.takenMs).toISOString()}.`;
+}
+
 /** The old site answered after it was presumed dead. The promotion then starts over. */
 class LateAnswer extends Error {}
 
@@ -359,10 +373,11 @@ class Promoter {
     const { stores, history, outage } = this.#sources = await Sources.open(options, folder.state, mirror);
     const number = this.#number = history.next;
     const oldSite = ownerState(history.timelines.at(-1)?.heartbeat, clock.wallMs());
-    const retires =
-      `This retires the old site for good, so that its brokers cannot start again; ${oldSite.text}. ${DRILL}`;
-    // Ask before the backup is read. For a site that seems to run, the question depends on whether it answers.
-    if (oldSite.state !== "running") this.#require(new Question("retiring", retires));
+    // Ask before the object store is changed, or more than a sample is read. For a site that seems to run, the question
+    // depends on whether it answers.
+    if (oldSite.state !== "running" && !outage && !this.#isAgreed("retiring")) {
+      throw retiring(oldSite, (await this.#sources.assess({ readBytes: SAMPLE_BYTES })).best);
+    }
     let attempt: SwitchAttempt;
     try {
       if (outage) throw outage;
@@ -371,8 +386,7 @@ class Promoter {
       attempt = await SwitchAttempt.begin({ clock, stores, url, number, id });
     } catch (error) {
       if (error instanceof StoreError && error.problem !== "throttled") {
-        this.#require(new Question("retiring", retires));
-        return await this.#withoutStore(error, mirror);
+        return await this.#withoutStore(error, mirror, oldSite);
       }
       // Another promotion has taken this attempt number. Forget it, so that the cleanup does not cancel that promotion.
       if (error instanceof CommandFailure) await folder.save({ id });
@@ -386,7 +400,7 @@ class Promoter {
     if (decision?.id !== undefined) throw new CommandFailure("another standby has just been promoted");
   }
 
-  async #switch(attempt: SwitchAttempt, oldSite: ReturnType<typeof ownerState>): Promise<PromotionReport> {
+  async #switch(attempt: SwitchAttempt, oldSite: OwnerState): Promise<PromotionReport> {
     const { acceptsLosses, waitMs, id, timeMs } = this.options;
     const sources = this.#sources;
     const ask = async (step: "prepare" | "stop", lost: readonly string[] = []) => {
@@ -406,7 +420,9 @@ class Promoter {
         this.#require(
           new Question(
             "stopping",
-            `The old site does not answer, but still uploads records, which will be lost. ${DRILL}`,
+            `The old site does not answer, but still uploads records, which will be lost. ${
+              pointText(found.best)
+            } ${DRILL}`,
           ),
         );
       }
@@ -428,7 +444,8 @@ class Promoter {
       );
     } else if (oldSite.state === "running") {
       const risk = "If it is only paused or cut off, it will be stopped permanently.";
-      this.#require(new Question("stopping", `The old site does not answer, but ${oldSite.text}. ${risk} ${DRILL}`));
+      const silence = `The old site does not answer, but ${oldSite.text}.`;
+      this.#require(new Question("stopping", `${silence} ${risk} ${pointText(point)} ${DRILL}`));
     } else if (isUnstarted(found, point)) {
       this.#require(
         new Question(
@@ -466,20 +483,24 @@ class Promoter {
    * Promotes while the object store is unavailable, and so without contacting the old site. The brokers record the
    * promotion there once the store is back; see `ownership.ts`.
    */
-  async #withoutStore(error: StoreError, mirror: Mirror): Promise<PromotionReport> {
+  async #withoutStore(error: StoreError, mirror: Mirror, oldSite: OwnerState): Promise<PromotionReport> {
     const { options, folder: { state } } = this;
     // A volume that is not mounted looks like an empty store, but its objects are not lost.
     const { outage, stores } = this.#sources;
     if (!outage && await stores.isAway(state.url)) this.#sources = await Sources.open(options, state, mirror, error);
     const found = withoutOldSite(await this.#sources.assess(), error);
     const point = requirePoint(found, options.acceptsLosses);
+    this.#require(retiring(oldSite, point));
     return await this.folder.finish((await this.#writeFolder(found, point, "unasked", false)).report);
   }
 
   #require(question: Question): void {
+    if (!this.#isAgreed(question.subject)) throw question;
+  }
+
+  #isAgreed(subject: Subject): boolean {
     const { confirmed, answered = [] } = this.options;
-    const isAgreed = confirmed === "all" || (confirmed !== undefined && question.subject !== "stopping");
-    if (!isAgreed && !answered.includes(question.subject)) throw question;
+    return confirmed === "all" || (confirmed !== undefined && subject !== "stopping") || answered.includes(subject);
   }
 
   /** Restores the data folder, and saves the report in the standby's state (step 4). */

@@ -30,7 +30,7 @@ import {
 export interface StandbyFolderOptions extends StandbyVolume {
   /** The URL of the repository, or of its parent. */
   readonly url: string;
-  /** Whether the operator has agreed to discard data that exists only in this folder. */
+  /** Whether the operator has agreed to discard the records and schemas that only this folder has. */
   readonly acceptsLosses: boolean;
   /** Asks a person. @param doomed a line for each thing that would go @throws {CommandFailure} unless they agree */
   requireConsent(question: string, doomed: readonly string[]): void;
@@ -96,7 +96,9 @@ async function firstState(options: StandbyFolderOptions): Promise<StandbyState> 
     await refuseCopies(options, names);
     const site = await OldSite.open(options, options.url);
     await options.requireStopped();
-    if (!options.acceptsLosses) await refuseLosses(options, site);
+    const copies = await recoveryCopies(options);
+    if (!options.acceptsLosses) await refuseLosses(options, site, copies);
+    confirmRemoval(options, copies);
     return { url: site.url, isRewinding: true, otherFolders: await site.otherFolders() };
   }
   if (names.length > 0) throw new CommandFailure(`${dataFolder} is not empty`);
@@ -117,14 +119,16 @@ async function refuseCopies({ disk, dataFolder }: StandbyVolume, own: readonly s
   }
 }
 
-/** Besides the diverged records and schemas, the old site has snapshots and deleted topics, which no backup includes. */
-async function refuseLosses(options: StandbyFolderOptions, site: OldSite): Promise<void> {
-  const { dataFolder } = options;
+/** Returns a line for each of the old site's snapshots and deleted topics, which no backup includes. */
+async function recoveryCopies(volume: StandbyVolume): Promise<string[]> {
+  const snapshots = await new SnapshotStore({ ...volume, folders: undefined }).list();
+  return recoveryCopyLines(snapshots.filter(isListed), await deletedTopicsIn(volume));
+}
+
+async function refuseLosses({ dataFolder }: StandbyVolume, site: OldSite, copies: readonly string[]): Promise<void> {
   const records = (await site.diverged()).reduce((sum, { records }) => sum + records, 0);
   const schemas = (await site.divergedSchemas()).lacking.length;
   const losses = [records > 0 && counted(records, "record"), schemas > 0 && counted(schemas, "schema")].filter(Boolean);
-  const snapshots = await new SnapshotStore({ ...options, folders: undefined }).list();
-  const copies = recoveryCopyLines(snapshots.filter(isListed), await deletedTopicsIn(options));
   if (losses.length > 0) {
     throw new DivergedError([
       `only ${dataFolder} has ${losses.join(", ")}; save what you need with "kaas diverged --data ${dataFolder} ` +
@@ -132,6 +136,10 @@ async function refuseLosses(options: StandbyFolderOptions, site: OldSite): Promi
       ...copies.map((line) => `That also removes the ${line}`),
     ].join("\n"));
   }
+}
+
+/** `acceptsLosses` does not answer this question: whoever gives it may never have seen the list. */
+function confirmRemoval(options: StandbyFolderOptions, copies: readonly string[]): void {
   if (copies.length === 0) return;
   try {
     options.requireConsent("Permanently delete the old site's snapshots and deleted topics?", copies);

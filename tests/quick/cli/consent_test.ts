@@ -224,6 +224,55 @@ for (const [name, row] of Object.entries(ROWS).filter(([, row]) => typeof row ==
   });
 }
 
+Deno.test("standby --accept-data-loss still lists the old site's snapshots, and asks", async () => {
+  await using sites = new Sites();
+  const { line, lists, state } = await ROWS.standby(sites);
+  const before = await state();
+  const { code, err } = await tryAdmin(`${line} --accept-data-loss`);
+  assert.equal(code, 1);
+  assert.match(err, lists);
+  assert.deepEqual(await state(), before);
+  await adminText(`${line} --accept-data-loss --yes`);
+  assert.deepEqual(await state(), []);
+});
+
+for (const state of ["shut down", "paused"]) {
+  Deno.test(`The question of promote gives the restore point, if the old site is ${state}`, async () => {
+    await using sites = new Sites();
+    const site = await sites.serve();
+    await site.createTopic("t");
+    await write(site, "t", "a");
+    await archived(site);
+    if (state === "shut down") await site.stop();
+    const line = `promote --data ${await sites.standby()} --wait 1ms`;
+    const stall = Promise.withResolvers();
+    site.faults.storeStall = stall.promise;
+    let asked = "";
+    const confirm = (question) => Boolean(asked += question);
+    const { out } = await run(line.split(" "), { confirm }).finally(stall.resolve);
+    const [point] = /records as of \S+Z/.exec(out);
+    assert.ok(asked.includes(point), asked);
+    assert.match(out, /kaas broker --data \S+ --set cluster.create.enable=false/);
+  });
+}
+
+Deno.test("topics delete asks only about topics that exist, and does not repeat a declined question", async () => {
+  await using sites = new Sites();
+  const wire = await withTopic(sites);
+  const asked = [];
+  const decline = (names) =>
+    run(`topics delete ${names} --purge --bootstrap 127.0.0.1:${wire.port} --timeout 60`.split(" "), {
+      confirm: (question) => asked.push(question) && false,
+    });
+  const absent = await decline("typo");
+  assert.deepEqual([absent.code, asked], [1, []]);
+  assert.match(absent.err, /topic typo/);
+  assert.equal((await decline("typo --if-exists")).code, 0);
+  const declined = await decline("t typo");
+  assert.deepEqual([declined.code, asked], [1, ["Delete t and all records in it, for good?"]]);
+  assert.match(declined.err, /^[^?]*nothing was changed\n$/);
+});
+
 Deno.test("A restore that is not confirmed leaves the old site able to start", async () => {
   await using sites = new Sites();
   const old = await stoppedSite(sites);

@@ -18,7 +18,7 @@ import {
 import { archived, assertRefused, follow, pathsIn, write } from "../../support/backup/support.ts";
 import { batchOf } from "../../support/brokers/wire_broker.ts";
 import { startCommand } from "../../support/clients/record_commands.ts";
-import { admin, tryAdmin } from "../../support/processes/admin.ts";
+import { admin, adminText, tryAdmin } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { run } from "../../support/processes/command_line.ts";
 import { record, Rest } from "../../support/schemas/rest.ts";
@@ -110,6 +110,10 @@ Deno.test("An isolated old site cannot change the promoted site's backups, and d
   ]);
   const lines = Deno.readTextFileSync(file).trim().split("\n").map((line) => JSON.parse(line));
   assert.deepEqual(lines.map(({ value, uncommitted }) => uncommitted ? `${value}?` : value).sort(), ["O?", "S", "y"]);
+  assert.match(await adminText(`diverged --data ${old.data} --export ${file}2`), /Wrote \S+lost2/);
+  assert.equal((await admin(`schemas import ${file}`, site)).versions, 0);
+  Deno.writeTextFileSync(`${file}2`, '{"value":"no export"}\n');
+  await assertRefused(/not written by kaas diverged/, `schemas import ${file}2`, site);
   await assertRefused(
     /no other site has taken over/,
     `standby ${sites.store.url} --data ${folder} --once --accept-data-loss`,
@@ -183,7 +187,8 @@ Deno.test("Exactly one of two concurrent promotions succeeds, and the other site
   await old.stop();
   const folders = [await sites.standby(), await sites.standby()];
   // With --yes, the slower promotion would replace the faster one if that had already finished.
-  const confirm = (question: string) => !question.includes("Another folder has taken over");
+  // Null stands for no terminal, so that the error repeats the question.
+  const confirm = (question: string) => question.includes("Another folder has taken over") ? null : true;
   const tryPromote = (folder: string) => run(["admin", "promote", "--data", folder, "--wait", "1ms"], { confirm });
   const codes = await Promise.all(folders.map(async (folder) => (await tryPromote(folder)).code));
   assert.deepEqual(codes.toSorted(), [0, 1]);

@@ -32,7 +32,7 @@ export async function run(args: readonly string[], context: Partial<CommandConte
     deviceOf: () => Promise.resolve(null),
     readTextFile: (path) => Promise.reject(new Error(`no file ${path}`)),
     giveUp: () => Promise.resolve(),
-    confirm: () => false,
+    confirm: () => null,
     nextStopSignal: () => new Promise(() => {}),
     reportUnhandled: () => {},
     ...context,

@@ -47,7 +47,12 @@ spec:
             - {{ default "file:///backup" $backup.url | trimSuffix "/" }}{{ with .Values.standby.repository }}/{{ . }}{{ end }}
             - --data=/data
             - --health-listen=0.0.0.0:9980
-            - {{ if .Values.standby.acceptDataLoss }}--accept-data-loss{{ else }}--hold{{ end }}
+            {{- if .Values.standby.acceptDataLoss }}
+            - --accept-data-loss
+            - --yes
+            {{- else }}
+            - --hold
+            {{- end }}
           {{- with $backup.secretName }}
           envFrom:
             - secretRef:
