@@ -10,7 +10,13 @@ import * as z from "zod";
 import { isRefusal, KafkaError, type Refusal } from "../base/errors.ts";
 import type { ConfigOverrides } from "../config/alteration.ts";
 import type { BrokerConfig } from "../config/broker_config.ts";
-import { agreedSettings, type ClusterSettings, overrulingValues, startedWith } from "../config/cluster_settings.ts";
+import {
+  agreedSettings,
+  type ClusterSettings,
+  loweredSettings,
+  overrulingValues,
+  startedWith,
+} from "../config/cluster_settings.ts";
 import { formatSetting, parseSetting, type SettingValue } from "../config/setting.ts";
 import { type BrokerSettingName, brokerSettings, isBrokerSettingName } from "../config/settings.ts";
 import { folderOf } from "../volume/disk/atomic_replace.ts";
@@ -120,8 +126,12 @@ export class ConfigStore {
     const others = await readOthers();
     const agreed = () => agreedSettings(this.#recorded, this.config, others);
     if (Object.entries(agreed()).every(([name, text]) => this.#recorded[name] === text)) return;
+    const former = this.#recorded;
     const refusal = await this.#files.static.alter((stored) => ({ ...stored, settings: agreed() }));
     if (refusal !== null) throw new KafkaError(refusal.errorCode, refusal.message);
+    for (const change of loweredSettings(former, this.#recorded)) {
+      this.options.logger.warn("this start changes a setting of the cluster, which now keeps less", change);
+    }
   }
 
   /** Starts polling for changes by other brokers. */

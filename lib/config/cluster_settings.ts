@@ -6,6 +6,7 @@
  * as one broker starts with it, and a shorter one when every running broker has.
  */
 
+import { NO_BACKUPS } from "./backup_settings.ts";
 import { BrokerConfig } from "./broker_config.ts";
 import { formatSetting, parseSetting, type SettingValue } from "./setting.ts";
 import { type BrokerSettingName, brokerSettings } from "./settings.ts";
@@ -84,7 +85,43 @@ export function agreedSettings(
     const usual = staticValue(name, BrokerConfig.of());
     agreed[name] = textOf(name, theirs.map((values) => values.get(name) ?? usual).reduce(safer, value))!;
   }
+  // A process cannot start or end its backups while it runs, so this holds only for those that start later.
+  if (own["backup.url"] === NO_BACKUPS) agreed["backup.url"] = others.find(hasBackups)?.["backup.url"] ?? NO_BACKUPS;
   return agreed;
+}
+
+/** Returns the recorded settings whose new value keeps fewer records. */
+export function loweredSettings(
+  recorded: ClusterSettings,
+  agreed: ClusterSettings,
+): { setting: string; from: string; to: string }[] {
+  const values = valuesOf(agreed);
+  const isLowered = ([name, former]: [BrokerSettingName, SettingValue]) => {
+    if (name === "backup.url") return hasBackups(recorded) && !hasBackups(agreed);
+    const safer = RULES.get(name);
+    const value = values.get(name);
+    return safer && value !== undefined && textOf(name, safer(value, former)) !== textOf(name, value);
+  };
+  return [...valuesOf(recorded)].filter(isLowered)
+    .map(([setting]) => ({ setting, from: recorded[setting], to: agreed[setting] }));
+}
+
+/**
+ * Returns a message for each broker that stalls the backup, which needs all of them.
+ * @param running what the running brokers were started with, by ID
+ */
+export function backupDisagreements(running: ReadonlyMap<number, ClusterSettings>): Map<number, string> {
+  const [other] = [...running].find(([, settings]) => hasBackups(settings)) ?? [];
+  const lacking = other === undefined ? [] : [...running].filter(([, settings]) => !hasBackups(settings));
+  return new Map(lacking.map(([id, settings]) => [
+    id,
+    `backup.url is ${settings["backup.url"] ?? "not set"} on broker ${id}, but broker ${other} has one, so backups ` +
+    "stall; start every broker with the same value",
+  ]));
+}
+
+function hasBackups(settings: ClusterSettings): boolean {
+  return (settings["backup.url"] ?? NO_BACKUPS) !== NO_BACKUPS;
 }
 
 /**

@@ -65,7 +65,7 @@ export async function status(context: CommandContext, from: string | undefined, 
   const found = await withCluster(context, options, (client) => backupHealth(client, { assesses: true }));
   const { url, intervalMs, ageMs, problems, neededUrls } = found;
   const verdict = url === null
-    ? "The brokers make no backups: backup.url is not set, or this cluster was restored with --drill."
+    ? "The brokers make no backups: backup.url is not set or is none, or this cluster was restored with --drill."
     : ageMs === null
     ? "There is no backup yet."
     : problems.length > 0

@@ -153,7 +153,9 @@ export async function backupHealth(client: ClusterClient, { assesses = false } =
   const status = await backupStatus(client, { assesses });
   const nodeIds = status.url === null && status.neededUrls.length === 0 ? [] : await client.nodeIds();
   const answers = await Promise.all(nodeIds.map((nodeId) => nullIfUnreachable(describeHealth(client, nodeId))));
-  const failing = answers.flatMap((answer) => answer?.problems ?? []).filter(({ check }) => check === "store");
+  const failing = answers.flatMap((answer) => answer?.problems ?? []).filter(({ check }) =>
+    check === "store" || check === "backup"
+  );
   return { ...status, problems: [...status.problems, ...failing.map(({ text }) => text)] };
 }
 

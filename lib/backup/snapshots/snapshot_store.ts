@@ -126,6 +126,12 @@ export class SnapshotStore {
     return entries.some(({ name }) => this.#file(id).paths.includes(`${this.folderOf(id)}/${name}`));
   }
 
+  /** Returns whether a snapshot has files of partitions in a data folder. */
+  async hasLinksIn({ id, nodeIds }: Snapshot, dataFolder: string): Promise<boolean> {
+    const entries = await listIfExists(this.options.disk, this.folderOf(id, dataFolder));
+    return entries.some(({ name }) => nodeIds.includes(Number(name)));
+  }
+
   /** Returns a snapshot's partitions, or only those of `topicId`, sorted by index. @throws {DamagedFileError} */
   async partitionsOf({ id, nodeIds }: Snapshot, topicId?: string): Promise<SnapshotPartition[]> {
     const partitions: SnapshotPartition[] = [];

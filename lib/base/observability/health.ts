@@ -140,6 +140,8 @@ export interface FolderHealth {
   readonly syncP99Ms: number;
   /** Whether producers have lately waited for the write-back from the write-ahead log. */
   readonly isWriteBackBehind?: boolean;
+  /** The command that removes the manual snapshots, if they keep space that the folder is short of. */
+  readonly snapshotRemedy?: string | undefined;
 }
 
 /** The offsets of a partition that consumers cannot read. */
@@ -241,10 +243,13 @@ export function brokerProblems(
   );
   for (const folder of state.folders) {
     const word = stateOfFolder(folder);
+    const snapshots = folder.snapshotRemedy
+      ? `. Manual snapshots keep the space of deleted and expired records; remove them with "${folder.snapshotRemedy}"`
+      : "";
     const details: Partial<Record<typeof word, string>> = {
       slow: `: syncs take ${Math.round(folder.syncP99Ms)} ms (p99)`,
-      "nearly full": `: producers are refused after ${Math.floor(roomOf(folder) / 2 ** 20)} MiB more`,
-      full: `: ${FULL_ADVICE}`,
+      "nearly full": `: producers are refused after ${Math.floor(roomOf(folder) / 2 ** 20)} MiB more${snapshots}`,
+      full: `: ${FULL_ADVICE}${snapshots}`,
     };
     add(
       "volume",

@@ -55,6 +55,8 @@ export interface BackupServices extends BackupScheduler {
   readonly snapshots: Snapshots;
   readonly recovery: TopicRecovery;
   readonly jobs: Jobs;
+  /** Returns the command that removes the manual snapshots in a data folder, if that is short of space. */
+  snapshotRemedy(folder: string): string | undefined;
   /** Resolves with the reason when another site has taken over. */
   readonly demoted: Promise<string>;
 }
@@ -186,6 +188,8 @@ export function createBackupServices(platform: Platform, options: BackupServices
     snapshots,
     recovery,
     jobs: new Jobs(clock),
+    snapshotRemedy: (folder) =>
+      spaces.some((space) => space.folder === folder && space.isShort) ? maintenance.remedyFor(folder) : undefined,
     backups: scheduler.backups,
     demoted: demotion.ended,
     start,

@@ -44,6 +44,8 @@ export interface MonitoredNode {
   readonly lostFiles: Set<string>;
   /** What the settings give up, in a sentence each. */
   readonly risks: readonly string[];
+  /** Set if this broker's settings stall the cluster's backups. */
+  readonly backupProblem?: string | undefined;
   readonly certificates?: Pick<CertificateWatch, "problems">;
   readonly delegations: readonly { readonly problem: string | null }[];
 }
@@ -52,6 +54,7 @@ export interface MonitoredNode {
 export class BrokerHealth implements HealthSource {
   #node: MonitoredNode | null = null;
   #connections: ReadonlySet<Connection> = new Set();
+  #snapshotRemedy: (folder: string) => string | undefined = () => undefined;
   #isServing = false;
   #isStopping = false;
   #superseded: string | null = null;
@@ -80,6 +83,11 @@ export class BrokerHealth implements HealthSource {
   /** Lets the summary count the client connections in this live set. */
   watchConnections(connections: ReadonlySet<Connection>): void {
     this.#connections = connections;
+  }
+
+  /** Lets the summary say how to remove the snapshots in a data folder that is short of space. */
+  watchSnapshots(remedy: (folder: string) => string | undefined): void {
+    this.#snapshotRemedy = remedy;
   }
 
   /** Records that the broker serves clients. */
@@ -135,7 +143,11 @@ export class BrokerHealth implements HealthSource {
       storeFailures: [...partitions.all()].flatMap(({ topic, index, openLog }) =>
         openLog?.storeFailure ? `${topic}/${index}: ${openLog.storeFailure}` : []
       ),
-      folders: folderStatus(this.disk, resources, wals).map((one) => ({ ...one, path: resolve(one.path) })),
+      folders: folderStatus(this.disk, resources, wals).map((one) => ({
+        ...one,
+        path: resolve(one.path),
+        snapshotRemedy: withDetails ? this.#snapshotRemedy(one.path) : undefined,
+      })),
     }, withDetails);
     for (const text of this.limitHits.problems(withDetails)) problems.push({ check: "limits", isOutage: false, text });
     if (changes.barrier.isFrozen) {
@@ -151,6 +163,8 @@ export class BrokerHealth implements HealthSource {
     for (const { problem } of this.#node!.delegations) {
       if (problem !== null) problems.push({ check: "volume", isOutage: false, text: problem });
     }
+    const { backupProblem } = this.#node!;
+    if (backupProblem) problems.push({ check: "backup", isOutage: false, text: backupProblem });
     for (const text of risks) problems.push({ check: "settings", isOutage: false, text });
     return { uptimeMs: Math.round(nowMs - this.#startedMs), connections: this.#connections.size, problems };
   }

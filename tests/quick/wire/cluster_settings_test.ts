@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { GuardedClock } from "../../../lib/base/guarded_clock.ts";
-import { silentLogger } from "../../../lib/base/observability/logger.ts";
+import { createLogger } from "../../../lib/base/observability/logger.ts";
 import { startBroker } from "../../../lib/broker/start_broker.ts";
 import { BrokerConfig } from "../../../lib/config/broker_config.ts";
 import { steadyClock } from "../../support/brokers/steady_clock.ts";
@@ -25,7 +25,9 @@ async function start(folder: string, nodeId: number, settings = {}, clock = stea
     "log.dir.ballast.bytes": 0,
     ...settings,
   });
-  const running = await startBroker(config, silentLogger, {
+  const warnings = [];
+  const logger = createLogger({ level: "warn", format: "text", clock, write: (line) => warnings.push(line) });
+  const running = await startBroker(config, logger, {
     clock,
     instruments: { coordinatorClock: clock, wrap: (handler) => handler, attach: (attached) => internals = attached },
   });
@@ -33,6 +35,10 @@ async function start(folder: string, nodeId: number, settings = {}, clock = stea
   return {
     broker,
     maintainLogs,
+    warnings() {
+      logger.flush();
+      return warnings.join("");
+    },
     port: running.listeners[0].port,
     problems: () => broker.health.summary(true).problems.map(({ text }) => text).join("\n"),
     [Symbol.asyncDispose]: () => running.stop(),
@@ -92,8 +98,10 @@ Deno.test("A restart without the retention keeps the records, and one with a sho
   {
     await using node = await start(folder.path, 0);
     assert.equal(await recordsLeft(node), 4);
+    assert.doesNotMatch(node.warnings(), /keeps less/);
   }
   await using node = await start(folder.path, 0, { "log.retention.hours": 24 });
+  assert.match(node.warnings(), /keeps less.*setting=log.retention.ms from=31536000000 to=86400000/);
   assert.equal(await recordsLeft(node), 0);
 });
 
@@ -121,6 +129,31 @@ Deno.test("A restart without backup.url goes on with the backups, until backup.u
     codes.push((await tryAdmin("backup run", node)).code);
   }
   assert.deepEqual(codes, [0, 0, 1, 1]);
+});
+
+Deno.test("backup.url=none beside a broker that makes backups is reported, and remembered only when all have it", async () => {
+  using folder = temporaryFolder();
+  using store = temporaryFolder();
+  const none = { "backup.url": "none" };
+  {
+    await using first = await start(folder.path, 0, { "backup.url": `file://${store.path}` });
+    await using other = await start(folder.path, 1, none);
+    const disagreement = /backup.url is none on broker 1, but broker 0 has one/;
+    assert.match(other.warnings(), disagreement);
+    const { code, out } = await tryAdmin("health", first);
+    assert.match(out, disagreement);
+    assert.equal(code, 1);
+  }
+  {
+    await using node = await start(folder.path, 0);
+    await adminText("backup run", node);
+  }
+  {
+    await using node = await start(folder.path, 0, none);
+    assert.match(node.warnings(), /keeps less.*setting=backup.url from=\S+ to=none/);
+  }
+  await using node = await start(folder.path, 0);
+  assert.match((await tryAdmin("backup status", node)).out, /backup.url is none.*remembers/);
 });
 
 function skewedClock(skew: { ms: number; sleptMs: number }) {

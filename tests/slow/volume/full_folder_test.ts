@@ -11,7 +11,7 @@ import { createPartitionsRequest, createPartitionsResponse } from "../../../lib/
 import { buildBatch } from "../../../lib/protocol/records/record.ts";
 import { alterCordoned, withTwoFolders } from "../../support/brokers/two_folders.ts";
 import { fetchedRecords } from "../../support/brokers/wire_broker.ts";
-import { adminText } from "../../support/processes/admin.ts";
+import { adminText, tryAdmin } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { mayMount, mountSmallVolume, unmountSmallVolume } from "../../support/volumes/small_volume.ts";
 
@@ -144,4 +144,36 @@ Deno.test("On a full volume, deleted, excess and expired records leave the activ
     { logger },
   );
   logger.flush();
+});
+
+Deno.test("On a full volume, health and the log name the manual snapshot that holds the space", {
+  ignore: !await mayMount(),
+}, async () => {
+  const prepare = async (other: string) => {
+    assert.ok(await mountSmallVolume(other, 16 << 20));
+    return () => Promise.resolve(unmountSmallVolume(other));
+  };
+  let logs = "";
+  const logger = createLogger({ level: "warn", format: "text", clock: systemClock, write: (line) => logs += line });
+  await withTwoFolders(
+    async ({ wire, home }) => {
+      await adminText("snapshots create empty", wire);
+      assert.equal(await alterCordoned(wire, [home]), ErrorCode.NONE);
+      await wire.createTopic("t");
+      const batch = () => buildBatch({ timestamp: Date.now(), records: [{ value: "x".repeat(200_000) }] });
+      const produced = async () => (await wire.produce("t", batch())).errorCode === ErrorCode.NONE;
+      while (await produced());
+      await adminText("snapshots create mine", wire);
+      await adminText("topics alter t --config retention.ms=1", wire);
+      const isNamed = async () => /is full.*kaas snapshots delete mine\b/.test((await tryAdmin("health", wire)).out);
+      await until(isNamed, "health to name the snapshot");
+      await until(() => /snapshots keep the space.*kaas snapshots delete mine/.test(logs), "the log to name it");
+      await adminText("snapshots delete mine --yes", wire);
+      await until(produced, "the partition to take records again");
+    },
+    prepare,
+    { logger },
+  );
+  logger.flush();
+  assert.equal(logs.match(/snapshots keep the space/g).length, 1);
 });

@@ -1,6 +1,7 @@
 /** Takes the scheduled snapshots, expires old ones, and makes what is kept give way when a data folder fills up. */
 
 import { isListed, type Snapshot, type SnapshotStore } from "../../../backup/snapshots/snapshot_store.ts";
+import { shellWord } from "../../../base/advice.ts";
 import { expiryMs, finishesWithin, onTicks, type Timer } from "../../../base/clock.ts";
 import type { Component } from "../../../base/lifecycle.ts";
 import { counter, gauge, type Metric } from "../../../base/observability/metric.ts";
@@ -18,6 +19,8 @@ import { Snapshots } from "./snapshots.ts";
 const TICK_MS = 1000;
 /** How often snapshots expire, and are counted for the metrics. */
 const INVENTORY_MS = 60_000;
+/** How often the log names the same snapshots as holding space. */
+const REMINDER_MS = 10 * 60_000;
 /** How long a snapshot is kept at most whose owner, a restore, clone or backup, has not removed it. */
 const LIFETIMES_MS: Partial<Record<Snapshot["kind"], number>> = { restore: 864e5, clone: 864e5, backup: 7 * 864e5 };
 
@@ -41,6 +44,8 @@ export class SnapshotMaintenance implements Component {
   #failures = 0;
   #retryAtMs = -Infinity;
   #hasDeleted = false;
+  /** By data folder: the command that removes the manual snapshots, when that folder was last short of space. */
+  readonly #remedies = new Map<string, { readonly command: string; readonly loggedMs: number }>();
 
   constructor(private readonly options: SnapshotMaintenanceOptions) {
     options.topics.subscribe({ topicDeleted: () => void (this.#hasDeleted = true) });
@@ -109,7 +114,7 @@ export class SnapshotMaintenance implements Component {
 
   /**
    * Frees space while a data folder is short of it: first what only a running upload holds, then deleted topics, and then
-   * the snapshots that nobody has asked for, oldest first. @throws {DiskError}
+   * the snapshots that nobody has asked for, oldest first. Names the manual ones, which stay. @throws {DiskError}
    */
   async makeRoom(folder: string, isShort: () => Promise<boolean>): Promise<void> {
     const { disk, logger, dataFolder, topicStore, snapshotStore } = this.options;
@@ -137,6 +142,27 @@ export class SnapshotMaintenance implements Component {
       await snapshotStore.remove(id);
       if (!await isShort()) return;
     }
+    await this.#nameManual(folder, snapshots);
+  }
+
+  /** Returns the command that removes the manual snapshots in a data folder. Current only while that is short of space. */
+  remedyFor(folder: string): string | undefined {
+    return this.#remedies.get(folder)?.command;
+  }
+
+  /** Also names a snapshot that still shares all its files: it would keep whatever the operator deletes next. */
+  async #nameManual(folder: string, snapshots: readonly Snapshot[]): Promise<void> {
+    const { clock, logger, snapshotStore } = this.options;
+    const names = [];
+    for (const snapshot of snapshots.filter(({ kind }) => kind === "manual")) {
+      if (await snapshotStore.hasLinksIn(snapshot, folder)) names.push(shellWord(snapshot.name ?? snapshot.id));
+    }
+    if (names.length === 0) return void this.#remedies.delete(folder);
+    const command = `kaas snapshots delete ${names.join(" ")}`;
+    const last = this.#remedies.get(folder);
+    if (last?.command === command && clock.monotonicMs() - last.loggedMs < REMINDER_MS) return;
+    this.#remedies.set(folder, { command, loggedMs: clock.monotonicMs() });
+    logger.warn("manual snapshots keep the space of deleted and expired records", { folder, remedy: command });
   }
 
   *metrics(): Iterable<Metric> {

@@ -3,6 +3,7 @@
 import { CommandFailure } from "../../../base/command_errors.ts";
 import { ErrorCode, KafkaError } from "../../../base/errors.ts";
 import { errorText } from "../../../base/observability/logger.ts";
+import { NO_BACKUPS } from "../../../config/backup_settings.ts";
 import {
   describeBackupRequest,
   describeBackupResponse,
@@ -23,6 +24,8 @@ import type { CheckingHandler } from "../shared/guard.ts";
 import { errorFor, withoutHiddenTopics } from "../shared/hidden_names.ts";
 import { isKaasTool, jobHandler } from "../shared/own_apis.ts";
 import type { Broker } from "../shared/served_broker.ts";
+
+const TURNED_OFF = "backup.url is none, which the cluster remembers; to make backups, start the brokers with a URL";
 
 /** Runs `work`. Whatever the object store or its thread has failed with becomes the text of an error response. */
 async function withBackups<T>(broker: Broker, work: (backups: Backups) => Promise<T>): Promise<T> {
@@ -47,11 +50,13 @@ export function describeBackupHandler(
     largeReplies: true,
     isListedFor: isKaasTool,
     async handle({ assesses }, _context, access) {
-      if (broker.backups() === null) return none;
+      const notes = broker.config.given()["backup.url"] === NO_BACKUPS ? [TURNED_OFF] : [];
+      if (broker.backups() === null) return { ...none, notes };
       try {
         const sees = (topic: string) => access.sees("topic", topic);
         const status = await withBackups(broker, (backups) => backups.status(sees, assesses));
-        return { ...status, problems: status.problems.map((text) => withoutHiddenTopics(access, text)) };
+        const problems = status.problems.map((text) => withoutHiddenTopics(access, text));
+        return { ...status, problems, notes: [...notes, ...status.notes ?? []] };
       } catch (error) {
         return { ...none, ...errorFor(access, refusalOfFailure(error)) };
       }
