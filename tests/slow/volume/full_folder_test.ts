@@ -91,13 +91,14 @@ Deno.test("A full data folder rejects Produce only for its own partitions, gets 
   }, prepare);
 });
 
+async function mountTinyVolume(folder: string) {
+  assert.ok(await mountSmallVolume(folder, 16 << 20));
+  return () => Promise.resolve(unmountSmallVolume(folder));
+}
+
 Deno.test("On a full volume, deleted, excess and expired records leave the active segment, or the log says why not", {
   ignore: !await mayMount(),
 }, async () => {
-  const prepare = async (other: string) => {
-    assert.ok(await mountSmallVolume(other, 16 << 20));
-    return () => Promise.resolve(unmountSmallVolume(other));
-  };
   let logs = "";
   const logger = createLogger({ level: "info", format: "text", clock: systemClock, write: (line) => logs += line });
   await withTwoFolders(
@@ -140,7 +141,7 @@ Deno.test("On a full volume, deleted, excess and expired records leave the activ
       await until(async () => await freeBytes() > 10 << 20, "a lower retention.ms to free space");
       assert.equal((await wire.listOffset("t", -2)).offset, expiredEnd);
     },
-    prepare,
+    mountTinyVolume,
     { logger },
   );
   logger.flush();
@@ -149,10 +150,6 @@ Deno.test("On a full volume, deleted, excess and expired records leave the activ
 Deno.test("On a full volume, health and the log name the manual snapshot that holds the space", {
   ignore: !await mayMount(),
 }, async () => {
-  const prepare = async (other: string) => {
-    assert.ok(await mountSmallVolume(other, 16 << 20));
-    return () => Promise.resolve(unmountSmallVolume(other));
-  };
   let logs = "";
   const logger = createLogger({ level: "warn", format: "text", clock: systemClock, write: (line) => logs += line });
   await withTwoFolders(
@@ -171,7 +168,7 @@ Deno.test("On a full volume, health and the log name the manual snapshot that ho
       await adminText("snapshots delete mine --yes", wire);
       await until(produced, "the partition to take records again");
     },
-    prepare,
+    mountTinyVolume,
     { logger },
   );
   logger.flush();

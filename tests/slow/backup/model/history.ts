@@ -207,7 +207,7 @@ export class History implements AsyncDisposable {
 
   async follow(): Promise<void> {
     await this.#ensureBackup();
-    const command = `standby ${this.#backups.at(-1)!.url} --data ${this.#standby} --once --accept-data-loss`;
+    const command = `standby ${this.#backups.at(-1)!.url} --data ${this.#standby} --once --accept-data-loss --yes`;
     // A backup may expire while the standby reads that backup.
     await until(async () => (await tryAdmin(command)).code === 0, "the standby");
   }
