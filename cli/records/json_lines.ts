@@ -5,6 +5,7 @@ import { exactJson, parseExactJson } from "../../lib/base/int64.ts";
 import type { InputLayout, Printer } from "./format.ts";
 
 const NEWLINE = Buffer.from("\n");
+const BLANKS = Buffer.from(" \t\r");
 /** Begins each record of `diverged --export`, which mixes topics. */
 export const DIVERGED = { diverged: true };
 
@@ -20,6 +21,7 @@ export const jsonPrinter: Printer = (record) => {
 export const jsonLayout: InputLayout = {
   terminator: NEWLINE,
   whySkipped(bytes, topic) {
+    if (bytes.every((byte) => BLANKS.includes(byte))) return "without text";
     // Other lines are parsed only once. Tools such as jq may have changed the order of the fields.
     if (!["diverged", "uncommitted", "schemas"].some((field) => bytes.includes(`"${field}"`))) return null;
     const line = Object(parseExactJson(`${bytes}`));

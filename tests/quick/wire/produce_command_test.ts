@@ -49,3 +49,11 @@ Deno.test("A replay holds back uncommitted records, counts what it skips, and fa
   assert.match(err, /Skipped 3 lines of topic orders[^]*no committed record of topic ordres/);
   assert.equal(code, 1);
 });
+
+Deno.test("produce --json skips blank lines, as editors leave them", async () => {
+  await using wire = await WireBroker.start();
+  const input = '{"value":"a"}\n \t\r\n{"value":"b"}\n\n';
+  const { code, err } = await startCommand(`127.0.0.1:${wire.port}`, "produce t --json", [input]).ended;
+  assert.deepEqual([code, err], [0, "Skipped 2 lines without text.\n"]);
+  assert.deepEqual(await valuesOf(wire, "t"), ["a", "b"]);
+});
