@@ -5,14 +5,9 @@
  *     <leader epoch, 8 hex>-<base offset, 20 decimal>.log   record batches; .index .timeindex .txnindex share the stem
  *     <stem>.remote                                         in place of a .log file that is in an object store
  *     <stem>.log.cut-<number>                               what a takeover or a repair has taken out of the log
- *     <stem>.log.unreadable                                 empty; a takeover has failed to read that file
- *     <stem>.log.given-up                                   the same, and the next to fail sets the file aside
- *     <stem>.log.lost-<position>                            a crashed leader's last segment is lost; see LostSegment
  *     <leader epoch>-<node>-<manifest>-<WAL>-<log id>.wal   empty; the newest records may be in that write-ahead log
- *     <that name>.awaited-<base offset>                     that segment lacks records, because the WAL was damaged
- *     <that name>.given-up-<base offset>                    the same, and the next takeover lets consumers pass the gaps
  *     manifest.json  producer-state.snapshot  recovery-checkpoint.json  cleaner-checkpoint.json
- *     given-up.json                                         lost offsets that `kaas repair` asks the leader to give up
+ *     loss.json  loss-accepted.json                         what the log lacks; the request of `kaas repair` to give it up
  *     .owner.leader.<topic id>.<epoch>.<writer>-<n>/        the leader's fence, a folder
  *     .<name>.<writer>-<n>.tmp                              temporary file of an atomic replace
  *
@@ -37,8 +32,9 @@ export const CHECKPOINT_NAME = "recovery-checkpoint.json";
 /** The side file of compaction. While it is missing, no sealed segment has been replaced. */
 export const CLEANER_CHECKPOINT_NAME = "cleaner-checkpoint.json";
 
-/** The lost offsets that a person has decided to do without. The leader removes the file once it has acted. */
-export const GIVEN_UP_NAME = "given-up.json";
+/** See `storage/repair/loss_report.ts`. */
+export const LOSS_NAME = "loss.json";
+export const ACCEPTED_LOSS_NAME = "loss-accepted.json";
 
 /** An empty file that distinguishes a log whose segments are lost from a log that never had any. */
 export const BEGUN_NAME = ".begun";
@@ -66,19 +62,15 @@ export interface WalPointer {
   readonly logId: number;
 }
 
-/** A segment that lacks records of a damaged WAL. They return if the WAL's files are put back. */
-export interface AwaitedWal extends WalPointer, SegmentName {
-  /** Whether a person has decided to do without those records. */
-  readonly isGivenUp: boolean;
-}
-
-/**
- * A crashed leader's last segment, which a takeover has found missing or damaged. That segment has at least this epoch and base
- * offset. The file of this name holds the segment's records that were only in a WAL, and may be empty.
- */
-export interface LostSegment extends SegmentName {
-  /** Where those records belong in the segment's .log file. */
-  readonly position: number;
+/** A file with which versions up to 0.7.0 recorded a loss; see `storage/repair/legacy_losses.ts`. */
+export interface LegacyLossFile {
+  readonly name: string;
+  /** The base offset of the segment that lacks records; −1 if the name does not tell. */
+  readonly baseOffset: number;
+  /** `<pointer>.awaited-<base offset>` and `<pointer>.given-up-<base offset>` name a damaged WAL. */
+  readonly pointer: WalPointer | null;
+  /** `<stem>.log.lost-<position>` has the records of a lost segment that were in a WAL. */
+  readonly position: number | null;
 }
 
 /** One file of a folder; `size` in bytes. */
@@ -114,8 +106,7 @@ export interface PartitionState {
   /** Highest epoch of any segment; −1 when there is none. The manifest may know a higher one. */
   readonly epoch: number;
   readonly walPointers: readonly WalPointer[];
-  /** Without those whose segment has left the volume. */
-  readonly awaitedWals: readonly AwaitedWal[];
+  readonly legacyLosses: readonly LegacyLossFile[];
   /** The side files that exist. */
   readonly sideFiles: readonly NamedFile[];
   /** Index files without a .log file. */
@@ -170,31 +161,18 @@ export function parseWalPointer(name: string): WalPointer | null {
   return { epoch: parseInt(epoch, 16), nodeId: Number(nodeId), manifestId, walId, logId: Number(logId) };
 }
 
-export function awaitedWalName(awaited: AwaitedWal): string {
-  return `${walPointerName(awaited)}.${awaited.isGivenUp ? "given-up" : "awaited"}-${awaited.baseOffset}`;
+function parseLegacyLoss(name: string): LegacyLossFile | null {
+  const [, owner = "", kind, number] = /^(.+)\.(awaited|given-up|lost|unreadable)(?:-(\d{1,16}))?$/.exec(name) ?? [];
+  const pointer = parseWalPointer(owner);
+  const segment = parseSegmentFileName(owner);
+  if (pointer !== null && number) return { name, baseOffset: Number(number), pointer, position: null };
+  if (segment !== null && kind === "lost") return { name, ...segment, pointer, position: Number(number) };
+  return segment !== null || name === "given-up.json" ? { name, baseOffset: -1, pointer, position: null } : null;
 }
 
-/** The inverse of {@link awaitedWalName}. Returns null for any other name. */
-export function parseAwaitedWal(name: string): AwaitedWal | null {
-  const match = /^(.+)\.(awaited|given-up)-(0|[1-9]\d{0,15})$/.exec(name);
-  const pointer = match && parseWalPointer(match[1]);
-  return pointer && { ...pointer, baseOffset: Number(match[3]), isGivenUp: match[2] === "given-up" };
-}
-
-export function lostSegmentName({ epoch, baseOffset, position }: LostSegment): string {
-  return `${logFileName(epoch, baseOffset)}.lost-${position}`;
-}
-
-/** The inverse of {@link lostSegmentName}. Returns null for any other name. */
-export function parseLostSegment(name: string): LostSegment | null {
-  const match = /^(.+\.log)\.lost-(0|[1-9]\d{0,9})$/.exec(name);
-  const segment = match && parseSegmentFileName(match[1]);
-  return segment && { epoch: segment.epoch, baseOffset: segment.baseOffset, position: Number(match[2]) };
-}
-
-/** Returns the WALs that a takeover would read: those of the pending pointers, and those that are awaited. */
+/** Returns the WALs that a takeover would read. */
 export function neededWals(state: PartitionState): WalPointer[] {
-  return [...pendingWalPointers(state), ...state.awaitedWals];
+  return [...pendingWalPointers(state), ...state.legacyLosses.flatMap(({ pointer }) => pointer ?? [])];
 }
 
 /** Returns the pointers whose entries a takeover would replay. A segment of a higher epoch is begun after the replay. */
@@ -217,23 +195,12 @@ export function cutAsideName(fileName: string, number: number): string {
   return `${fileName}.cut-${number}`;
 }
 
-/** Returns the name that records a failure to read a segment's file, or a person's decision to do without that file. */
-export function unreadableName(fileName: string, state: "unreadable" | "given-up"): string {
-  return `${fileName}.${state}`;
-}
-
-/** The inverse of {@link unreadableName}. Returns null for any other name. */
-export function parseUnreadable(name: string): { readonly fileName: string; readonly isGivenUp: boolean } | null {
-  const [, fileName = "", state] = /^(.+)\.(unreadable|given-up)$/.exec(name) ?? [];
-  return parseSegmentFileName(fileName) && { fileName, isGivenUp: state === "given-up" };
-}
-
 /** Derives a partition's state from the files of its folder, given in any order. */
 export function partitionStateOf(files: Iterable<NamedFile>): PartitionState {
   const bySegment = new Map<string, SegmentFiles>();
   const kept = { sideFiles: [] as NamedFile[], cutAside: [] as NamedFile[], temporaries: [] as NamedFile[] };
   const walPointers: WalPointer[] = [];
-  const awaitedWals: AwaitedWal[] = [];
+  const legacyLosses: LegacyLossFile[] = [];
   const foreign: string[] = [];
   for (const file of files) {
     const parsed = parseSegmentFileName(file.name);
@@ -244,25 +211,23 @@ export function partitionStateOf(files: Iterable<NamedFile>): PartitionState {
       segment.files.set(parsed.suffix, file);
     } else if ((SIDE_FILES as readonly string[]).includes(file.name) || file.name.startsWith(SHARE_PREFIX)) {
       kept.sideFiles.push(file);
-    } else if (isCutAside(file.name) || parseLostSegment(file.name)) kept.cutAside.push(file);
+    } else if (isCutAside(file.name)) kept.cutAside.push(file);
     else if (parseWalPointer(file.name)) walPointers.push(parseWalPointer(file.name)!);
-    else if (parseAwaitedWal(file.name)) awaitedWals.push(parseAwaitedWal(file.name)!);
+    else if (parseLegacyLoss(file.name)) legacyLosses.push(parseLegacyLoss(file.name)!);
     else if (isTemporaryName(file.name)) kept.temporaries.push(file);
-    else if (![BEGUN_NAME, GIVEN_UP_NAME].includes(file.name) && !parseUnreadable(file.name)) foreign.push(file.name);
+    else if (![BEGUN_NAME, LOSS_NAME, ACCEPTED_LOSS_NAME].includes(file.name)) foreign.push(file.name);
   }
   const all = [...bySegment.values()];
   const hasRecords = ({ files }: SegmentFiles) => files.has("log") || files.has("remote");
   const segments = classify(all.filter(hasRecords));
   const orphans = all.filter((segment) => !hasRecords(segment)).flatMap((segment) => [...segment.files.values()]);
   const live = segments.filter((segment) => segment.live);
-  const isOnVolume = ({ epoch, baseOffset }: SegmentName) =>
-    live.some((segment) => segment.epoch === epoch && segment.baseOffset === baseOffset && !segment.isRemote);
   return {
     segments,
     live,
     epoch: segments.reduce((highest, segment) => Math.max(highest, segment.epoch), -1),
     walPointers,
-    awaitedWals: awaitedWals.filter(isOnVolume),
+    legacyLosses,
     sideFiles: kept.sideFiles.sort(byName),
     orphans: orphans.sort(byName),
     cutAside: kept.cutAside.sort(byName),

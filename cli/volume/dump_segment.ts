@@ -5,8 +5,10 @@
  */
 
 import { Command } from "@commander-js/extra-typings";
+import { basename } from "node:path";
 import { CommandFailure } from "../../lib/base/command_errors.ts";
 import { exactJson, type Int64 } from "../../lib/base/int64.ts";
+import { SHARE_PREFIX } from "../../lib/partition_state.ts";
 import { sizeInBytes } from "../../lib/protocol/records/batch.ts";
 import { RecordsFault } from "../../lib/protocol/records/fault.ts";
 import { type BatchRecord, recordsOf } from "../../lib/protocol/records/record.ts";
@@ -30,7 +32,8 @@ export function dumpSegmentCommand({ terminal, giveUp }: CommandContext, endWith
       const dump = new Dump(terminal, options.json === true, options.records === true);
       for (const path of paths) {
         if (paths.length > 1) dump.begin(path);
-        await dumpFile(path, dump);
+        if (basename(path).startsWith(SHARE_PREFIX)) terminal.err(`skipped ${path}: it has the state of share groups\n`);
+        else await dumpFile(path, dump);
       }
       if (dump.failed) endWith(exitCode.failure);
     });

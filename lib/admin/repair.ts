@@ -2,8 +2,6 @@
 
 import type { Random } from "../base/clock.ts";
 import { silentLogger } from "../base/observability/logger.ts";
-import { offsetsText } from "../base/offset_range.ts";
-import { recordedLosses, unreadableFiles } from "../broker/partitions/lost_records.ts";
 import { proposeClusterId, readClusterId, uuidText } from "../cluster/membership/cluster_id.ts";
 import {
   GROUP_SHARDS,
@@ -15,10 +13,9 @@ import {
 import { DataFolders, UnknownLocationError } from "../cluster/topics/data_folders.ts";
 import { assignedCounts, configFile, idFile } from "../cluster/topics/topic_store.ts";
 import { KEEP_RECORDS, overridesToJson } from "../config/topic_config.ts";
-import { GIVEN_UP_NAME, SHARE_PREFIX } from "../partition_state.ts";
+import { SHARE_PREFIX } from "../partition_state.ts";
 import { findJournalFiles, readState } from "../storage/journal/journal_files.ts";
 import { SHARE_WITNESS } from "../storage/log/share_store.ts";
-import { givenUpFile } from "../storage/side_files/given_up.ts";
 import { type PartitionFolder, readPartitionFolder } from "../storage/takeover/partition_folder.ts";
 import { folderOf, readIfExists, replaceFile } from "../volume/disk/atomic_replace.ts";
 import { type Disk, ignoreDiskError } from "../volume/disk/disk.ts";
@@ -28,8 +25,9 @@ import { DamagedFileError, JsonFile, unfenced } from "../volume/disk/json_file.t
 import { clusterFolderOf, entryPath } from "../volume/layout.ts";
 import { topicFolders } from "../volume/own_entries.ts";
 import { Witness } from "../volume/state/witness.ts";
-import { type Damage, partitionsOf } from "./damage.ts";
-import { findWalDamage } from "./wal_damage.ts";
+import type { Damage } from "./damage.ts";
+import { findLostRecords } from "./lost_records.ts";
+import { findVanishedTopics } from "./vanished_topics.ts";
 
 interface Search {
   readonly disk: Disk;
@@ -170,34 +168,8 @@ async function lostPartitions({ disk, dataFolder: home }: Search): Promise<Damag
       damages.push(...await lostPartition(disk, folders, `${home}/${topic}/${name}`, topicId));
     }
   }
-  return [...damages, ...await findWalDamage(disk, folders), ...await lostRecords(disk, folders)];
-}
-
-/** Finds the offsets that leaders have found missing or unreadable, except those that a damaged WAL may restore. */
-async function lostRecords(disk: Disk, folders: DataFolders): Promise<Damage[]> {
-  const damages: Damage[] = [];
-  for await (const { partition, folder, isDeleted } of partitionsOf(disk, folders)) {
-    if (isDeleted) continue;
-    for (const { path, giveUp } of await unreadableFiles(disk, folder)) {
-      damages.push({
-        files: [path],
-        effect: `${partition} cannot be served while that file gives I/O errors. If they go on, repairing lets the ` +
-          "partition's broker rename the file. It then counts as missing until you put a copy back or repair again.",
-        repair: giveUp,
-      });
-    }
-    const offsets = await recordedLosses(disk, folder);
-    if (offsets.length === 0 || (await readPartitionFolder(disk, folder)).state.awaitedWals.length > 0) continue;
-    damages.push({
-      files: [folder],
-      effect:
-        `${partition} lacks ${offsetsText(offsets)}. If you have good copies of the segments, put them back and ` +
-        "restart the partition's broker: the records then return. Repairing instead gives them up, and " +
-        "consumers skip the gaps.",
-      repair: () => givenUpFile(disk, `${folder}/${GIVEN_UP_NAME}`).write(unfenced(disk), { offsets }),
-    });
-  }
-  return damages;
+  for (const dataFolder of folders.paths) damages.push(...await findVanishedTopics(disk, home, dataFolder));
+  return [...damages, ...await findLostRecords(disk, folders)];
 }
 
 async function lostPartition(disk: Disk, folders: DataFolders, home: string, topicId: string): Promise<Damage[]> {
@@ -230,7 +202,7 @@ async function lostPartition(disk: Disk, folders: DataFolders, home: string, top
   return [{
     files: [found.path],
     effect: best === undefined
-      ? `No data folder has segments. ${STARTS_EMPTY}`
+      ? `No data folder has segments. ${STARTS_EMPTY} If its broker then reports the loss, repair again.`
       : `A move left several copies. The most complete is used, ${best.directory}. The others are kept.`,
     async repair() {
       if (!(await locate() instanceof UnknownLocationError)) return;

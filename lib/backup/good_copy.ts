@@ -8,7 +8,7 @@
  * | Deletion of the topic    | The topic's tombstone, which stays until a backup has seen it                       |
  *
  * Any other difference between volume and backup is damage ({@link GoodCopy}). The next backup then keeps its previous
- * copy of the partition, and reports that. The leader heals its log (`lib/storage/image/healing.ts`), and the partition
+ * copy of the partition, and reports that. The leader heals its log (`lib/storage/repair/`), and the partition
  * continues.
  *
  * Backups expire by the time for which the cluster has run, never by the wall clock ({@link retainedBackups}). Objects
@@ -46,7 +46,7 @@ export class GoodCopy {
     const deleted = { firstOffset: 0, endOffset: image.logStartOffset };
     // Offsets that the leader has just failed to heal from this backup are unreadable there too, so need no protection.
     const beyondRepair = followsHealing ? image.beyondRepair ?? [] : [];
-    this.#offsets = difference([offsetsOf(stored.image)], [deleted, ...gapsOfLog(stored), ...beyondRepair]);
+    this.#offsets = difference([offsetsOf(stored.image)], [deleted, ...gapsOfLog(stored), ...beyondRepair, ...image.givenUp ?? []]);
   }
 
   /** Finds losses by comparing only the log's start offset, end offset and segment names with the backup's. */
@@ -66,7 +66,8 @@ export class GoodCopy {
   lostBySegment(segment: BoundedSegment, found: ExaminedSegment | undefined): OffsetRange[] {
     const gaps = gapsOfSegment(segment, found?.records);
     // Without compaction, any changed byte is damage, even with valid CRCs: a batch's CRC omits its leader epoch.
-    const isAltered = found?.differs && gaps.length === 0 && this.image.cleaner === null;
+    const isRepaired = intersection(this.image.givenUp ?? [], rangeOf(segment)).length > 0;
+    const isAltered = found?.differs && gaps.length === 0 && this.image.cleaner === null && !isRepaired;
     return this.#among(isAltered ? [rangeOf(segment)] : gaps);
   }
 

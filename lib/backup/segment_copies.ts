@@ -2,13 +2,14 @@
 
 import type { BrokerConfig } from "../config/broker_config.ts";
 import { segmentFileName } from "../partition_state.ts";
-import type { BackedUpLog } from "../storage/image/healing.ts";
+import { boundedSegments, isInTransaction } from "../storage/image/log_image.ts";
 import type { SegmentCopies } from "../storage/log/tiering.ts";
 import { ignoreLost } from "../storage/remote/object_store.ts";
 import { isStubName } from "../storage/remote/stub.ts";
+import type { BackedUpLog } from "../storage/repair/rebuild.ts";
 import type { ReadOnlyDisk } from "../volume/disk/disk.ts";
 import { backupStateFile, earlierKeys, latestBackup, repositoryUrl } from "./backup_state.ts";
-import { partitionPath } from "./repository/layout.ts";
+import { partitionPath, type StoredLog } from "./repository/layout.ts";
 import type { FoundBackup } from "./repository/repository.ts";
 import type { Stores } from "./store_work.ts";
 
@@ -30,18 +31,22 @@ export async function latestCopies(
   const first = await findLatest(options);
   if (!first?.isOwn) return null;
   const { url } = first;
-  const latest = async () => await stores.backup(url, (await findLatest(options) ?? first).key);
   let shared: Promise<FoundBackup> | undefined;
   return (topicId, index) => {
     const filesIn = async (backup: FoundBackup) => (await stores.log(backup, partitionPath(topicId, index)))?.files;
+    const latestKey = async () => (await findLatest(options) ?? first).key;
+    /** A listing is as long as the log, so it is read again only when there is a new backup. */
+    let listed: { readonly key: string; readonly files: StoredLog["files"] | undefined } | undefined;
     return {
       url,
       async sizes() {
-        const files = [...await filesIn(await (shared ??= latest())) ?? []];
+        const files = [...await filesIn(await (shared ??= stores.backup(url, await latestKey()))) ?? []];
         return new Map(files.filter(([name]) => isStubName(name)).map(([name, { source }]) => [name, source!.size]));
       },
       async stub(name) {
-        const node = (await filesIn(await latest()))?.get(name);
+        const key = await latestKey();
+        if (listed?.key !== key) listed = { key, files: await filesIn(await stores.backup(url, key)) };
+        const node = listed.files?.get(name);
         return node && await stores.stub(url, node);
       },
       verify: (stub) => stores.readBack(stub),
@@ -73,8 +78,11 @@ export async function* backedUpLogs(
     const backup = await stores.backup(url, key).catch(isLatest ? undefined : noteLoss);
     const log = backup && await stores.log(backup, partitionPath(topicId, index)).catch(noteLoss);
     if (log) {
+      const { image, image: { segments, missing, producers } } = log;
       yield {
-        image: log.image,
+        segments: boundedSegments(image),
+        endOffset: image.logEndOffset,
+        mayHaveAborted: segments.some((one) => one.mayHaveAborted) || producers.some(isInTransaction) || Boolean(missing),
         isLatest,
         async stub(stem) {
           const node = log.files.get(segmentFileName(stem, "remote"));

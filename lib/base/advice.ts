@@ -11,7 +11,7 @@ export function repairAdvice(dataFolder: string): string {
 
 /** Like {@link repairAdvice}, given a path in `__cluster`, or a partition's folder or file. */
 export function repairAdviceAt(path: string): string {
-  return repairAdvice(path.replace(/\/__cluster\/.*|\/[^/]+\/\d+(\/\.[^/]*)?$/, ""));
+  return repairAdvice(path.replace(/\/__cluster\/.*|(\/\.deleted)?\/[^/]+\/\d+(\/\.[^/]*)?$/, ""));
 }
 
 /** The flag with which an operator accepts data loss. It is the same for all commands. */

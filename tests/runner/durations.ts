@@ -26,7 +26,7 @@ export const CI_FILES: Readonly<Record<string, number>> = {
   "tests/slow/storage/simulation/repair/repair_swarm_test.ts": 35,
   "tests/slow/storage/simulation/shrink_test.ts": 8,
   "tests/slow/storage/simulation/storage_topics_test.ts": 5,
-  "tests/slow/storage/simulation/wal_damage_test.ts": 15,
+  "tests/slow/storage/simulation/wal_damage_test.ts": 25,
 
   // Crashes, failovers and faults of the volume, with real processes.
   "tests/clients/coordinator/group_chaos_test.ts": 44,
@@ -80,6 +80,8 @@ export const CI_FILES: Readonly<Record<string, number>> = {
   "tests/slow/limits/broker_fuzz_test.ts": 24,
   "tests/slow/security/own_operations/own_operations_test.ts": 10,
   "tests/slow/upgrade/fixture_test.ts": 61,
+  "tests/slow/upgrade/loss_fixture_test.ts": 30,
+  "tests/slow/storage/lost_files_test.ts": 45,
 };
 
 /** The other long files, at their full size if they have one, and the longest folders of the quick suite. */

@@ -32,7 +32,7 @@ import { EMPTY_IMAGE } from "../../storage/image/log_image.ts";
 import type { LogConfig } from "../../storage/log/log_config.ts";
 import { AbortedTransactions } from "../../storage/segment/aborted_transactions.ts";
 import { scanBatches } from "../../storage/segment/batch_scan.ts";
-import { SMALL_SEGMENT_BYTES } from "../../storage/segment/segment.ts";
+import { SMALL_SEGMENT_BYTES } from "../../storage/segment/file_check.ts";
 import { SegmentIndexes } from "../../storage/segment/segment_indexes.ts";
 import { readIfExists, replaceFile, writeSynced } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, ignoreNotFound } from "../../volume/disk/disk.ts";

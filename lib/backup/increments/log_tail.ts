@@ -10,7 +10,7 @@ import { buildBatch } from "../../protocol/records/record.ts";
 import type { LogImage, SegmentImage } from "../../storage/image/log_image.ts";
 import type { StoredShare } from "../../storage/log/share_store.ts";
 import { AbortedTransactions } from "../../storage/segment/aborted_transactions.ts";
-import { MAX_SEGMENT_OFFSETS } from "../../storage/segment/segment.ts";
+import { MAX_SEGMENT_OFFSETS } from "../../storage/segment/record_check.ts";
 import { ProducerState } from "../../storage/side_files/producer_state.ts";
 import { replayBatch } from "../../storage/takeover/producer_replay.ts";
 import { writeSynced } from "../../volume/disk/atomic_replace.ts";

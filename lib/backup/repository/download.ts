@@ -13,8 +13,8 @@ import {
 import { concatenated, lengthOf, readExtent } from "../../storage/remote/extent.ts";
 import { ignoreLost } from "../../storage/remote/object_store.ts";
 import { isStubName } from "../../storage/remote/stub.ts";
-import { AbortedTransactions } from "../../storage/segment/aborted_transactions.ts";
-import { type DamagedSegment, salvage } from "../../storage/segment/salvage.ts";
+import { salvage } from "../../storage/repair/salvage.ts";
+import { type AbortedTransaction, AbortedTransactions } from "../../storage/segment/aborted_transactions.ts";
 import { writeSynced } from "../../volume/disk/atomic_replace.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
 import { compactJson } from "../../volume/disk/json_file.ts";
@@ -76,8 +76,9 @@ export async function downloadLog(target: Target, log: StoredLog, selection: Log
     if (intersection(holes, range).length === 0) continue;
     const missing = givenUp.find(({ baseOffset }) => baseOffset === segment.baseOffset);
     const aborted = missing?.aborted ?? await downloadAborted(repository, log, segment);
-    const onGap = (gap: OffsetRange) => void gaps.push(gap);
-    salvagedBytes.set(segment.stem, await downloadRemains(target, log, { segment, aborted, onGap }));
+    const remains = await downloadRemains(target, log, segment, aborted);
+    gaps.push(...remains.gaps);
+    salvagedBytes.set(segment.stem, remains.sizeBytes);
     if (missing?.aborted.length) {
       const path = `${folder}/${segmentFileName(segment.stem, "txnindex")}`;
       await writeSynced(disk, path, { path, bytes: AbortedTransactions.of(aborted).encode() });
@@ -104,14 +105,14 @@ export async function downloadLog(target: Target, log: StoredLog, selection: Log
     // A leader that rebuilds a transaction index must know that these offsets may have had markers.
     ...gaps.length > 0 && { givenUp: union([...log.image.givenUp ?? [], ...gaps]) },
     segments: segments.map((one) =>
-      salvagedBytes.has(one.stem) ? { ...one, bytes: salvagedBytes.get(one.stem)!, isDamaged: false } : one
+      salvagedBytes.has(one.stem) ? { ...one, bytes: salvagedBytes.get(one.stem)!, isDamaged: false, fingerprint: undefined } : one
     ),
   };
 }
 
-function emptySegment({ epoch, baseOffset, aborted }: MissingSegment): SegmentImage {
-  const mayHaveAborted = aborted.length > 0;
-  return { epoch, baseOffset, bytes: 0, isGrowing: false, isDamaged: true, mayHaveAborted, files: [] };
+function emptySegment({ epoch, baseOffset, aborted, abortedChecksum }: MissingSegment): SegmentImage {
+  const mayHaveAborted = aborted.length > 0 || Boolean(abortedChecksum);
+  return { epoch, baseOffset, abortedChecksum, bytes: 0, isGrowing: false, isDamaged: true, mayHaveAborted, files: [] };
 }
 
 /** Resolves to the entries of a segment's transaction index; to none if the index is lost. */
@@ -121,11 +122,12 @@ async function downloadAborted(repository: Repository, { files }: StoredLog, { s
   return (bytes && AbortedTransactions.decode(bytes))?.entries() ?? [];
 }
 
-/** Downloads the intact batches of a damaged segment into a .log file, and resolves to the size of that file. */
+/** Downloads the intact batches of a damaged segment into a .log file. */
 async function downloadRemains(
   { disk, repository, folder }: Target,
-  { files }: StoredLog,
-  { segment, aborted, onGap }: Pick<DamagedSegment, "aborted" | "onGap"> & { readonly segment: BoundedSegment },
+  { files, image }: StoredLog,
+  segment: BoundedSegment,
+  aborted: readonly AbortedTransaction[],
 ) {
   const stubNode = files.get(segmentFileName(segment.stem, "remote"));
   const extents = (stubNode && await repository.stub(stubNode).catch(ignoreLost))?.extents ?? [];
@@ -134,5 +136,5 @@ async function downloadRemains(
     async (extent) => await readExtent(repository.store, extent).catch(ignoreLost) ?? new Uint8Array(extent.length),
   );
   const file = await disk.open(`${folder}/${segmentFileName(segment.stem, "log")}`, "create");
-  return await salvage({ segment, source, sourceBytes: lengthOf(extents), aborted, onGap }, file);
+  return await salvage({ segment, copies: [{ ...segment, file: source, bytes: lengthOf(extents) }], aborted, givenUp: image.givenUp }, file);
 }

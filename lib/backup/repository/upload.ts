@@ -15,6 +15,8 @@ import { blocksOf, type Extent, hasBlocks, lengthOf } from "../../storage/remote
 import { ignoreLastingFailure, ignoreLost, isLost, StoreError } from "../../storage/remote/object_store.ts";
 import type { ExtentSource } from "../../storage/remote/remote_reader.ts";
 import { type CheckedRecords, isStubName, type Stub } from "../../storage/remote/stub.ts";
+import { isOwnFile } from "../../storage/segment/file_check.ts";
+import { Fingerprint } from "../../storage/segment/fingerprint.ts";
 import { checkRecords, wholeSegment } from "../../storage/segment/record_check.ts";
 import { readAt } from "../../volume/disk/copy_file.ts";
 import { DiskError, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
@@ -53,7 +55,7 @@ export interface ExaminedSegment {
   store(): Promise<TreeNode>;
 }
 
-type LocalSegment = Pick<BoundedSegment, "baseOffset" | "endOffset" | "bytes">;
+type LocalSegment = Pick<BoundedSegment, "baseOffset" | "endOffset" | "bytes" | "fingerprint">;
 
 /**
  * Uploads the files of one backup. A parameter `previous` is the file's node in an earlier backup of the same
@@ -147,7 +149,9 @@ export class Upload {
     }
     const file = await disk.open(logPath, "read");
     try {
-      const size = Math.min(segment.bytes, await file.size());
+      // Somebody may have put another file in the segment's place. None of that may get into the backup.
+      const known = { ...segment, fingerprint: Fingerprint.parse(segment.fingerprint), givenUp: [] };
+      const size = await isOwnFile(file, known) ? Math.min(segment.bytes, await file.size()) : 0;
       const identity = await file.identity();
       const stored = former?.extents ?? [];
       const storedBytes = lengthOf(stored);

@@ -271,8 +271,8 @@ function damageTexts({ partition, lost, undecided }: PartitionDamage, dataFolder
   if (lost.length > 0) {
     const further = lost.length > LISTED_RANGES ? " and others" : "";
     texts.push(
-      `${partition} lacks ${offsetsText(lost.slice(0, LISTED_RANGES))}${further}: put the files back and restart ` +
-        `the broker; to give the records up instead, ${repairAdvice(dataFolder)}`,
+      `${partition} lacks ${offsetsText(lost.slice(0, LISTED_RANGES))}${further}: ${repairAdvice(dataFolder)} ` +
+        "to see which files to put back, or to give the records up",
     );
   }
   if (undecided.length > 0) {

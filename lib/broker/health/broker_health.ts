@@ -138,7 +138,7 @@ export class BrokerHealth implements HealthSource {
       lostSession: membership.lastLoss && { how: membership.lastLoss.how, agoMs: nowMs - membership.lastLoss.atMs },
       controllerProblems: this.#node!.controller.reportedProblems,
       lostFiles: lostFiles.size + topics.lostConfigCount,
-      damaged: [...partitions.all()].filter(({ damagedRangeCount }) => damagedRangeCount > 0)
+      damaged: [...partitions.all()].filter((one) => one.damagedRangeCount > 0 && !one.awaitsRepair)
         .map((one) => ({ partition: `${one.topic}/${one.index}`, ...one.damage })),
       storeFailures: [...partitions.all()].flatMap(({ topic, index, openLog }) =>
         openLog?.storeFailure ? `${topic}/${index}: ${openLog.storeFailure}` : []

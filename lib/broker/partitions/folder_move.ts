@@ -15,10 +15,10 @@
 import { repairAdviceAt } from "../../base/advice.ts";
 import type { Clock } from "../../base/clock.ts";
 import type { DataFolders } from "../../cluster/topics/data_folders.ts";
-import { SIDE_FILES, walPointerName } from "../../partition_state.ts";
+import { LOSS_NAME, neededWals, pendingWalPointers, segmentFileName, SIDE_FILES, walPointerName } from "../../partition_state.ts";
 import { readPartitionFolder } from "../../storage/takeover/partition_folder.ts";
-import { replayWal } from "../../storage/takeover/wal_replay.ts";
 import { WalReader } from "../../storage/wal/wal_reader.ts";
+import { readWalReplay } from "../../storage/wal/wal_replay.ts";
 import { type Disk, DiskError, type Entry, ignoreDiskError, ignoreNotFound } from "../../volume/disk/disk.ts";
 import { Fence, LEADER_ROLE } from "../../volume/fence.ts";
 
@@ -147,12 +147,25 @@ async function replayIntoCopy(
   origin: string,
   fence: Fence,
 ): Promise<void> {
-  const { state } = await readPartitionFolder(fence.disk, fence.folder);
-  const { loss } = await replayWal({ fence, clock, walReader: new WalReader(), state, origin });
-  // A log that has lost WAL records must not move. Only a takeover keeps their offsets from being reused, and the
-  // records can be recovered only while the partition is in the same data folder as the WAL.
-  if (loss !== null || state.awaitedWals.length > 0) {
-    throw new MoveAbandoned(`its write-ahead log is damaged: ${repairAdviceAt(homeDirectory)}`);
+  const { disk, folder } = fence;
+  const { state, names } = await readPartitionFolder(disk, folder);
+  const [pointers, last] = [pendingWalPointers(state), state.live.at(-1)];
+  const source = { disk, clock, walReader: new WalReader(), folder: origin };
+  const { patches, damagedPaths, isEndKnown } = await readWalReplay(source, pointers, last);
+  // Only a takeover can settle a loss, and only while the partition is in the same data folder as the WAL.
+  const mayLack = damagedPaths.length > 0 || !isEndKnown ||
+    (pointers.length > 0 && names.has(LOSS_NAME));
+  if (mayLack || neededWals(state).length > pointers.length) {
+    throw new MoveAbandoned(`records of its write-ahead log are lost: ${repairAdviceAt(homeDirectory)}`);
+  }
+  if (patches.length > 0) {
+    const file = await fence.open(`${folder}/${segmentFileName(last!.stem, "log")}`, "write");
+    try {
+      for (const { position, bytes } of patches) await file.write(position, bytes);
+      await file.sync();
+    } finally {
+      await file.close();
+    }
   }
   await fence.remove(state.walPointers.map((pointer) => `${fence.folder}/${walPointerName(pointer)}`));
 }

@@ -2,8 +2,10 @@
 
 import type { Random } from "../../base/clock.ts";
 import { intersection, rangeOf } from "../../base/offset_range.ts";
-import { segmentFileName } from "../../partition_state.ts";
+import { CHECKPOINT_NAME, segmentFileName } from "../../partition_state.ts";
 import { type VerifiableSegment, verifySealed } from "../../storage/log/sealed_verification.ts";
+import { Fingerprint } from "../../storage/segment/fingerprint.ts";
+import { readCheckpoint } from "../../storage/side_files/recovery_checkpoint.ts";
 import { listedPartitionFolder } from "../../storage/takeover/partition_folder.ts";
 import { DiskError, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";
@@ -60,9 +62,13 @@ async function listSealed(partition: Partition, { disk, paced }: VerificationOpt
     partition.state === "unopened" || partition.failedToOpen
       ? read()
       : Promise.reject(new DiskError("closed", "verify", folder));
-  return listed.state.live.flatMap(({ stem, baseOffset, endOffset, isRemote }) =>
-    endOffset === null || isRemote
-      ? []
-      : { logPath: `${folder}/${segmentFileName(stem, "log")}`, baseOffset, endOffset, lend }
-  );
+  const checkpoint = listed.names.has(CHECKPOINT_NAME) ? (await readCheckpoint(disk, folder)).value : undefined;
+  return listed.state.live.flatMap(({ stem, baseOffset, isRemote, ...segment }) => {
+    const endOffset = segment.endOffset ?? (checkpoint?.segmentBase === baseOffset ? checkpoint.highWatermark : null);
+    if (endOffset === null || isRemote) return [];
+    const name = segmentFileName(stem, "log");
+    const fingerprint = Fingerprint.parse(checkpoint?.fingerprints?.get(name));
+    const givenUp = intersection(checkpoint?.givenUp ?? [], rangeOf({ baseOffset, endOffset }));
+    return { logPath: `${folder}/${name}`, baseOffset, endOffset, lend, fingerprint, givenUp, mayBeCompacted: false };
+  });
 }

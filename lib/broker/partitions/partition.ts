@@ -18,14 +18,15 @@ import type { OffsetRange } from "../../base/offset_range.ts";
 import type { DataFolders } from "../../cluster/topics/data_folders.ts";
 import type { CheckpointScheduler } from "../../storage/checkpoint_scheduler.ts";
 import type { CommitBarrier } from "../../storage/commit_barrier.ts";
-import type { HealingOptions } from "../../storage/image/healing.ts";
 import type { LogConfig } from "../../storage/log/log_config.ts";
 import type { StallReason } from "../../storage/log/log_state.ts";
 import type { WalAccess } from "../../storage/log/log_wal.ts";
 import type { FolderResources } from "../../storage/log/resources.ts";
 import { PartitionLog } from "../../storage/partition_log.ts";
+import { LossError } from "../../storage/repair/loss_report.ts";
+import type { HealingOptions } from "../../storage/repair/repair.ts";
 import type { LogBackup } from "../../storage/segment/log_damage.ts";
-import type { Handover } from "../../storage/takeover/found_log.ts";
+import type { Handover } from "../../storage/takeover/takeover_input.ts";
 import { closedSize } from "../../storage/unopened_log.ts";
 import { folderOf } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError, ignoreDiskError, isGone } from "../../volume/disk/disk.ts";
@@ -129,7 +130,14 @@ export interface PartitionDamage {
 /** `failure` is that of an earlier attempt or epoch. Times are monotonic ms. */
 type State =
   | { readonly name: "unopened"; readonly log: null; readonly failure: string | null }
-  | { readonly name: "opening"; readonly log: null; readonly failure: string | null; readonly beganMs: number }
+  | {
+    readonly name: "opening";
+    readonly log: null;
+    readonly failure: string | null;
+    readonly beganMs: number;
+    /** Set if the healer has begun this takeover. */
+    readonly healing?: HealingOptions | undefined;
+  }
   | { readonly name: "leading"; readonly log: PartitionLog; readonly beganMs: number }
   | {
     readonly name: "stalled";
@@ -137,8 +145,13 @@ type State =
     readonly log: PartitionLog | null;
     /** Null after a healing, which is no fault. */
     readonly failure: string | null;
-    /** When a request next asks for a takeover. `"released"`: never, since another broker may lead by now. */
+    /**
+     * When a request next asks for a takeover. `"released"`: never, since another broker may lead by now. Infinity:
+     * never, since records are lost, and only the healer tries again.
+     */
     readonly retryAtMs: number | "released";
+    /** Why the takeover has failed. */
+    readonly error?: unknown;
   }
   | { readonly name: "relinquishing"; readonly log: PartitionLog | null }
   | { readonly name: "closed"; readonly log: null; readonly formerLog: PartitionLog | null };
@@ -231,7 +244,16 @@ export class Partition implements ReadablePartition, AssignedPartition {
 
   /** Whether the last attempt to open the log has failed. */
   get failedToOpen(): boolean {
-    return this.state === "stalled" && this.openLog === null;
+    return (this.state === "stalled" && this.openLog === null) || this.#healing !== undefined;
+  }
+
+  /** Whether the log cannot be opened until a loss of records has ended. */
+  get awaitsRepair(): boolean {
+    return (this.#state.name === "stalled" && this.#state.retryAtMs === Infinity) || this.#healing !== undefined;
+  }
+
+  get #healing(): HealingOptions | undefined {
+    return this.#state.name === "opening" ? this.#state.healing : undefined;
   }
 
   /** Whether the partition has stalled, and has given its epoch back to the controller. */
@@ -307,8 +329,7 @@ export class Partition implements ReadablePartition, AssignedPartition {
   }
 
   #logOrError(): PartitionLog | ErrorCode {
-    const { name, log } = this.#state;
-    return log ?? (name === "stalled" ? ErrorCode.KAFKA_STORAGE_ERROR : ErrorCode.NOT_LEADER_OR_FOLLOWER);
+    return this.openLog ?? (this.failedToOpen ? ErrorCode.KAFKA_STORAGE_ERROR : ErrorCode.NOT_LEADER_OR_FOLLOWER);
   }
 
   /** Returns how long a request may wait for the takeover; 0 if none is running. */
@@ -322,11 +343,11 @@ export class Partition implements ReadablePartition, AssignedPartition {
     return Math.max(timeoutMs, oldestMs + FIRST_OPEN_TIMEOUT_MS - nowMs);
   }
 
-  #open(user: "request" | "background"): void {
+  #open(user: "request" | "background", healing?: HealingOptions): void {
     // After a failed attempt, the files may no longer be as the former leader has left them.
     const handover = this.state === "unopened" ? this.arrival?.handover : undefined;
     const beganMs = this.options.clock.monotonicMs();
-    this.#enter({ name: "opening", log: null, failure: this.failure, beganMs }, "the takeover is running");
+    this.#enter({ name: "opening", log: null, failure: this.failure, beganMs, healing }, "the takeover is running");
     this.#settled = this.#takeOver(handover);
     void this.options.takeovers.track(this, this.unlessHung(this.#settled));
     if (user === "request") this.options.onFirstUse(this);
@@ -361,13 +382,15 @@ export class Partition implements ReadablePartition, AssignedPartition {
     this.#stepStartMs = clock.monotonicMs();
     const fence = await this.#acquireFence();
     this.#directory = fence.folder;
-    return await PartitionLog.open(fence, {
+    return await PartitionLog.takeOver(fence, {
       leaderEpoch: this.leaderEpoch,
       config: this.options.logConfigOf(this.topic),
       clock,
       logger,
       resources: resources.at(fence.folder),
       handover,
+      healing: this.#healing,
+      isStopped: () => this.state !== "opening",
       assignedMs: this.#assignedMs,
       checkpoints,
       backup: this.#logBackup(),
@@ -437,15 +460,21 @@ export class Partition implements ReadablePartition, AssignedPartition {
       if (this.state === "opening") this.#enter({ name: "unopened", log: null, failure: null }, "the topic is gone");
       return;
     }
-    this.options.logger.error("cannot open partition", {
-      topic: this.topic,
-      partition: this.index,
-      error: String(error),
-    });
+    const failure = `cannot be opened: ${errorText(error, { forPeople: error instanceof LossError })}`;
+    if (this.#healing === undefined || (error instanceof LossError && failure !== this.failure)) {
+      this.options.logger.error("cannot open partition", {
+        topic: this.topic,
+        partition: this.index,
+        error: `${error}`,
+      });
+    }
     if (this.state !== "opening") return;
-    const failure = `cannot be opened: ${errorText(error)}`;
-    this.#enter({ name: "stalled", log: null, failure, retryAtMs: beganMs + RETRY_AFTER_MS }, failure);
-    this.options.onStalled(this);
+    if (error instanceof LossError) this.options.suspects.add(this);
+    // Another broker would find the same loss, so the partition stays here, also if the object store has failed.
+    const awaitsRepair = error instanceof LossError ? !error.mayPass : this.#healing !== undefined && !isFenced;
+    const retryAtMs = awaitsRepair ? Infinity : beganMs + RETRY_AFTER_MS;
+    this.#enter({ name: "stalled", log: null, failure, retryAtMs, error }, failure);
+    if (!awaitsRepair) this.options.onStalled(this);
   }
 
   #isPresent(): Promise<boolean> {
@@ -489,11 +518,11 @@ export class Partition implements ReadablePartition, AssignedPartition {
 
   /**
    * Ends all attempts to open a stalled partition, so that its epoch can go back to the controller. Returns false if the
-   * partition has recovered or is released already, or if a handover or a folder move has taken charge of it.
+   * partition has recovered, awaits a repair or is released already, or if a handover or a folder move has taken charge of it.
    */
   release(): boolean {
     const state = this.#state;
-    if (this.isReleased || (state.name !== "stalled" && state.name !== "opening")) return false;
+    if (this.isReleased || this.awaitsRepair || (state.name !== "stalled" && state.name !== "opening")) return false;
     this.#enter({ name: "stalled", log: state.log, failure: state.failure, retryAtMs: "released" }, this.#entered.why);
     return true;
   }
@@ -583,18 +612,27 @@ export class Partition implements ReadablePartition, AssignedPartition {
     return log === null ? this.#formerDamage : { lost: log.lostOffsets, undecided: log.undecidedOffsets };
   }
 
-  /** The number of ranges in {@link damage}. A failure to read or heal a segment counts as one, if there is no other. */
+  /** The number of ranges in {@link damage}. Any other known loss counts as one, if there is no range. */
   get damagedRangeCount(): number {
     const { lost, undecided } = this.damage;
-    return lost.length + undecided.length || (this.openLog?.storeFailure ? 1 : 0);
+    return lost.length + undecided.length || (this.openLog?.storeFailure || this.awaitsRepair ? 1 : 0);
   }
 
-  /** See {@link PartitionLog.heal}. A healed log is opened again under the next leader epoch. @throws {DiskError} */
-  async heal(options: HealingOptions): Promise<string[]> {
+  /**
+   * See {@link PartitionLog.heal}. A healed log is opened again under the next leader epoch. A log that could not be
+   * opened is healed by a takeover.
+   * @throws {LossError} if it stays offline @throws {DiskError}
+   */
+  async heal(options: HealingOptions): Promise<void> {
+    if (this.state === "stalled" && this.failedToOpen && !this.isReleased) {
+      this.#open("background", options);
+      await this.#settled;
+      if (this.#state.name === "stalled" && this.#state.error) throw this.#state.error;
+    }
     try {
-      return await this.openLog?.heal(options) ?? [];
+      await this.openLog?.heal(options);
     } finally {
-      if (this.state === "stalled" && !this.isReleased) this.options.onStalled(this);
+      if (this.state === "stalled" && this.openLog !== null && !this.isReleased) this.options.onStalled(this);
     }
   }
 

@@ -5,7 +5,7 @@ import { type Metric, metricsBy } from "../../base/observability/metric.ts";
 import { NamedTimings } from "../../base/observability/timings.ts";
 import type { Vacancy } from "../../cluster/membership/assignment.ts";
 import { nodeIdOf } from "../../cluster/membership/broker_record.ts";
-import type { Handover } from "../../storage/takeover/found_log.ts";
+import type { Handover } from "../../storage/takeover/takeover_input.ts";
 import type { ReadablePartition } from "./readable_partition.ts";
 
 const KEPT_MOVES = 2000;

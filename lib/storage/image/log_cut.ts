@@ -1,5 +1,6 @@
 /** A log's end at one moment. Appends continue, but no segment is removed or replaced until the cut is disposed of. */
 
+import { basename } from "node:path";
 import { ErrorCode } from "../../base/errors.ts";
 import { difference, rangeOf } from "../../base/offset_range.ts";
 import { CLEANER_CHECKPOINT_NAME, segmentStem, stemOfFile } from "../../partition_state.ts";
@@ -9,7 +10,10 @@ import { LogSync } from "../log/log_sync.ts";
 import type { SegmentIndexing } from "../log/segment_indexing.ts";
 import { ShareStore, type StoredShare } from "../log/share_store.ts";
 import { BLOCK_BYTES } from "../remote/extent.ts";
-import { Segment, SMALL_SEGMENT_BYTES } from "../segment/segment.ts";
+import { NO_CHECKSUM } from "../segment/aborted_transactions.ts";
+import { GapError } from "../segment/record_check.ts";
+import { SMALL_SEGMENT_BYTES } from "../segment/file_check.ts";
+import { Segment } from "../segment/segment.ts";
 import { readCleanerCheckpoint } from "../side_files/cleaner_checkpoint.ts";
 import { isIndexName, type LogImage, type SegmentImage } from "./log_image.ts";
 
@@ -36,6 +40,7 @@ export class LogCut implements Disposable {
   readonly #shares: Promise<Iterable<StoredShare> | null>;
   readonly #active: Segment;
   readonly #activeBytes: number;
+  readonly #activeFingerprint: string | undefined;
   readonly #pinned = Promise.withResolvers<void>();
   readonly #disposed = Promise.withResolvers<void>();
 
@@ -53,6 +58,7 @@ export class LogCut implements Disposable {
     };
     this.#active = active;
     this.#activeBytes = active.sizeBytes;
+    this.#activeFingerprint = active.fingerprint?.toString();
     void parts.exclusively(() => {
       this.#pinned.resolve();
       return this.#disposed.promise;
@@ -72,14 +78,22 @@ export class LogCut implements Disposable {
     const all = state.segments.all.filter((one) => one.baseOffset < logEndOffset && one.endOffset > logStartOffset);
     const live = all.filter(({ listed }) => !listed.isMissing);
     const missing = await Array.fromAsync(all.filter(({ listed }) => listed.isMissing), async (segment) => {
-      await indexing.aborted(segment);
-      return { epoch: segment.epoch, baseOffset: segment.baseOffset, aborted: segment.aborted!.entries() };
+      await indexing.aborted(segment).catch((error) => error instanceof GapError || Promise.reject(error));
+      const { epoch, baseOffset, aborted, listed } = segment;
+      const abortedChecksum = aborted?.checksum() ?? listed.abortedChecksum ?? NO_CHECKSUM;
+      const fingerprint = segment.fingerprint?.toString();
+      return { epoch, baseOffset, fingerprint, aborted: aborted?.entries() ?? [], abortedChecksum };
     });
     await sync.exclusively(async () => {
       for (const segment of live) if (segment.abortedChanged) await segment.saveAborted(fence);
     });
     const names = (await disk.list(folder)).map(({ name }) => name);
     const byStem = Map.groupBy(names, stemOfFile);
+    const returned = all.find(({ listed, logPath }) => listed.isMissing && names.includes(basename(logPath)));
+    if (returned !== undefined) {
+      damage.suspect(returned);
+      throw new DiskError("closed", "copy the unexamined file", returned.logPath);
+    }
     const segments: SegmentImage[] = [];
     for (const one of live) {
       segments.push(await this.#imageOf(one, byStem.get(segmentStem(one.epoch, one.baseOffset)) ?? [], keep));
@@ -88,18 +102,17 @@ export class LogCut implements Disposable {
     // Check that this broker still leads: a new leader may have replaced the files that were just kept.
     await fence.check();
     if (state.phase === "closed" || state.isHealing) throw new DiskError("closed", "list", folder);
-    // The offsets before the first segment are examined together with that segment.
     const suspects = state.segments.all.filter((one) => damage.has("suspect", one));
-    const front = suspects[0] === state.segments.first ? [{ firstOffset: 0, endOffset: suspects[0].baseOffset }] : [];
     const givenUp = damage.offsets("given-up");
-    const beyondRepair = difference(damage.unavailable, [...front, ...suspects.map(rangeOf)]);
+    const beyondRepair = difference(damage.unavailable, suspects.map(rangeOf));
     return {
       ...this.#end,
       undecided: state.producers.undecided,
       logStartOffset,
       segments,
       shares: [...shares],
-      cleaner: cleaner?.value ?? null,
+      // Even if that file is lost, the backup must not take compaction for damage.
+      cleaner: cleaner?.value ?? (all.some((one) => one.fingerprint?.isCompacted) ? { cleanedUpTo: 0, horizonMs: null } : null),
       beyondRepair,
       ...missing.length > 0 && { missing },
       ...givenUp.length > 0 && { givenUp },
@@ -113,7 +126,7 @@ export class LogCut implements Disposable {
     const isDamaged = damage.isDamaged(segment);
     const isGrowing = segment === this.#active;
     // Leave out what a deposed leader has written to the offsets of a missing segment.
-    const sealedBytes = Math.min(segment.sizeBytes, (precedesLoss && segment.listed.bytes) || Infinity);
+    const sealedBytes = Math.min(segment.sizeBytes, (precedesLoss && (segment.fingerprint ?? segment.listed).bytes) || Infinity);
     const bytes = isGrowing ? this.#activeBytes : sealedBytes;
     if (names.every((name) => name.endsWith("index"))) {
       damage.suspect(segment);
@@ -123,7 +136,10 @@ export class LogCut implements Disposable {
     // Try twice: an index may be replaced between the lookup of its name and the creation of the hard link.
     for (const name of files) await keep(name).catch((error) => isGone(error) ? keep(name) : Promise.reject(error));
     const sparseIndex = isGrowing && segment.indexes?.offsets.thinned(BLOCK_BYTES, bytes).encode().toBase64();
-    return { epoch, baseOffset, bytes, isGrowing, isDamaged, mayHaveAborted, files, ...sparseIndex && { sparseIndex } };
+    const fingerprint = isGrowing ? this.#activeFingerprint : segment.fingerprint?.toString();
+    const abortedChecksum = segment.aborted?.checksum(this.#end.logEndOffset) ?? segment.listed.abortedChecksum;
+    const image = { epoch, baseOffset, bytes, isGrowing, isDamaged, mayHaveAborted, files };
+    return { ...image, ...fingerprint && { fingerprint }, ...mayHaveAborted && { abortedChecksum }, ...sparseIndex && { sparseIndex } };
   }
 
   [Symbol.dispose](): void {

@@ -4,7 +4,7 @@
  */
 
 import { settleAll } from "../../base/async/settle_all.ts";
-import type { OffsetRange } from "../../base/offset_range.ts";
+import { intersection, type OffsetRange } from "../../base/offset_range.ts";
 import { logFileName, segmentFileName, type SegmentName, segmentStem } from "../../partition_state.ts";
 import { nextOffset, setBaseOffset, setLeaderEpoch } from "../../protocol/records/batch.ts";
 import { concatenate } from "../../protocol/records/concatenate.ts";
@@ -14,13 +14,22 @@ import { copyFile, linkOrCopy } from "../../volume/disk/copy_file.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
 import { type StoredShare, writeShares } from "../log/share_store.ts";
 import { type AbortedTransaction, AbortedTransactions } from "../segment/aborted_transactions.ts";
+import { Fingerprint } from "../segment/fingerprint.ts";
 import { type CleanerCheckpoint, cleanerCheckpointFile } from "../side_files/cleaner_checkpoint.ts";
 import { manifestFile } from "../side_files/manifest.ts";
 import { snapshotFile } from "../side_files/producer_snapshot.ts";
 import type { ProducerEntry, UndecidedRange } from "../side_files/producer_state.ts";
 import { checkpointFile } from "../side_files/recovery_checkpoint.ts";
 
-export interface SegmentImage extends SegmentName {
+/** The evidence by which a copy of the log recognizes a segment's files. */
+interface KnownFiles extends SegmentName {
+  /** As text; see `Fingerprint`. */
+  readonly fingerprint?: string | undefined;
+  /** See `AbortedTransactions.checksum`. */
+  readonly abortedChecksum?: number | undefined;
+}
+
+export interface SegmentImage extends KnownFiles {
   /** How many bytes of the segment's .log file belong to the image. */
   readonly bytes: number;
   /** Whether the partition's leader may have appended more bytes since. */
@@ -34,7 +43,8 @@ export interface SegmentImage extends SegmentName {
 }
 
 /** A segment that has no file. It still ends the segment before it; see `takeover/listed_segments.ts`. */
-export interface MissingSegment extends SegmentName {
+export interface MissingSegment extends KnownFiles {
+  /** Empty if they are not known; `abortedChecksum` is then not 0. */
   readonly aborted: readonly AbortedTransaction[];
 }
 
@@ -115,7 +125,9 @@ export async function writeLog(
   image: LogImage,
   { place, detachment }: { readonly place: PlaceFile; readonly detachment?: DetachOptions | undefined },
 ): Promise<string[]> {
-  const { segments, logStartOffset, logEndOffset, undecided, cleaner, givenUp } = image;
+  const { logStartOffset, logEndOffset, undecided, cleaner } = image;
+  const givenUp = intersection(image.givenUp ?? [], { firstOffset: 0, endOffset: logEndOffset });
+  const segments = boundedSegments(image).map(withoutStaleEvidence);
   const epoch = detachment?.epochAfter(image.epoch) ?? image.epoch + 1;
   for (const segment of segments) {
     await settleAll(segment.files.map((name) => place(segment, name, `${folder}/${name}`)));
@@ -132,20 +144,19 @@ export async function writeLog(
   }
   const missing = image.missing?.filter(({ baseOffset }) => baseOffset < logEndOffset) ?? [];
   const missingAborts = missing.filter(({ aborted }) => aborted.length > 0);
-  const indexed = [...segments.filter(({ mayHaveAborted }) => mayHaveAborted), ...missingAborts];
-  const abortedIn = indexed.map(({ baseOffset }) => baseOffset).sort((a, b) => a - b);
-  const listed = [...segments, ...missing.map((name) => ({ ...name, bytes: 0 }))];
+  const lacking = missing.map((one) => ({ ...one, bytes: 0, mayHaveAborted: one.aborted.length > 0 || one.abortedChecksum }));
+  const listed = [...segments, ...lacking].sort((a, b) => a.baseOffset - b.baseOffset);
+  const indexed = listed.filter(({ mayHaveAborted }) => mayHaveAborted);
   const lastName = logNameOf({ epoch, baseOffset: logEndOffset });
   const files = [
     { path: `${folder}/${lastName}`, bytes: concatenate(batches) },
-    manifestFile(folder, {
-      epoch,
-      highWatermark,
-      logStartOffset,
-      ...missing.length > 0 && { segments: [lastName] },
-      others: {},
+    manifestFile(folder, { epoch, highWatermark, logStartOffset, fingerprintEpoch: epoch, others: {} }),
+    snapshotFile(folder, { entries: () => producers, undecided }, {
+      offset: logEndOffset,
+      abortedIn: indexed.map(({ baseOffset }) => baseOffset),
+      abortedChecksums: indexed.map(({ abortedChecksum }) => abortedChecksum ?? null),
+      givenUp,
     }),
-    snapshotFile(folder, { entries: () => producers, undecided }, { offset: logEndOffset, abortedIn }),
     checkpointFile(folder, {
       segmentBase: logEndOffset,
       position: 0,
@@ -153,6 +164,7 @@ export async function writeLog(
       leaderEpoch: epoch,
       logStartOffset,
       sealedSizes: new Map(listed.map((segment) => [logNameOf(segment), segment.bytes])),
+      fingerprints: new Map(listed.map((segment) => [logNameOf(segment), segment.fingerprint])),
       damaged: segments.filter(({ isDamaged }) => isDamaged).map(logNameOf),
       lost: image.beyondRepair?.length ? image.beyondRepair : undefined,
       givenUp,
@@ -168,6 +180,12 @@ export async function writeLog(
   await writeShares({ disk, folder, epoch, endOffset: highWatermark }, shares);
   await disk.syncFolder(folder);
   return shares.map(({ groupId }) => groupId);
+}
+
+/** The evidence is that of another file if a restore has shortened the segment. */
+function withoutStaleEvidence(segment: BoundedSegment): BoundedSegment {
+  const isCurrent = (Fingerprint.parse(segment.fingerprint)?.endOffset ?? Infinity) <= segment.endOffset;
+  return isCurrent ? segment : { ...segment, fingerprint: undefined, abortedChecksum: undefined };
 }
 
 /** Hard-links the files whose paths are `prefix` plus their names. A growing segment is copied instead. */

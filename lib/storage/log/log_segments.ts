@@ -50,7 +50,7 @@ export class LogSegments {
   }
 
   has(segment: Segment): boolean {
-    return this.#all.includes(segment);
+    return this.floor(segment.baseOffset) === segment;
   }
 
   /** Returns the last segment that starts at or before `offset`, or else the first. */

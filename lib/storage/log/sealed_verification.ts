@@ -3,17 +3,20 @@
 import { yieldToEventLoop } from "../../base/clock.ts";
 import type { ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import type { ScanSource } from "../segment/batch_scan.ts";
-import { checkRecords, wholeSegment } from "../segment/record_check.ts";
-import { Segment } from "../segment/segment.ts";
+import { checkFile } from "../segment/file_check.ts";
+import type { Segment } from "../segment/segment.ts";
 
 /** The bytes read per open of the file. Large, because an open costs a network volume several operations. */
 const PIECE_BYTES = 8 << 20;
 
 /** A sealed segment. `lend` fails with `"closed"` once the file may be replaced or removed. */
-export type VerifiableSegment = Pick<Segment, "logPath" | "baseOffset" | "endOffset" | "lend">;
+export type VerifiableSegment = Pick<
+  Segment,
+  "logPath" | "baseOffset" | "endOffset" | "lend" | "fingerprint" | "givenUp" | "mayBeCompacted"
+>;
 
 /**
- * Returns whether a segment is intact.
+ * Returns whether a segment is intact. If so, a segment without a fingerprint gets one.
  * @param paced called with the size of each piece; resolves when the next may be read
  * @throws {DiskError}
  */
@@ -24,8 +27,10 @@ export async function verifySealed(
 ): Promise<boolean> {
   const source = new PieceReader(disk, segment, paced);
   await source.load(0);
-  const { gaps } = await checkRecords(source, wholeSegment(segment, source.sizeBytes));
-  return gaps.length === 0;
+  const { gaps, mismatch, hasGivenUp, fingerprint } = await checkFile(source, source.sizeBytes, segment);
+  if (gaps.length > 0 || mismatch !== null || hasGivenUp) return false;
+  segment.fingerprint ??= fingerprint;
+  return true;
 }
 
 class PieceReader implements ScanSource {

@@ -11,10 +11,11 @@
 import { basename } from "node:path";
 import { ErrorCode } from "../../base/errors.ts";
 import { copyInto } from "../../volume/disk/copy_file.ts";
-import { DiskError, ignoreDiskError } from "../../volume/disk/disk.ts";
+import { DiskError, type FileHandle, ignoreDiskError } from "../../volume/disk/disk.ts";
 import { blocksOf, hasBlocks, lengthOf } from "../remote/extent.ts";
 import { ignoreLost } from "../remote/object_store.ts";
 import { type Stub, stubFile } from "../remote/stub.ts";
+import { checkFile, isOwnFile } from "../segment/file_check.ts";
 import { Segment } from "../segment/segment.ts";
 import { isTiered } from "./log_config.ts";
 import { LogState } from "./log_state.ts";
@@ -52,6 +53,8 @@ export interface SegmentChangeParts {
   roll(): Promise<void>;
 }
 
+type NamedFile = Pick<FileHandle, "path" | "read" | "size" | "identity">;
+
 /** The segments of which the log has said why they stay on a volume that is short of space. */
 const reportedWaits = new WeakSet<Segment>();
 
@@ -60,7 +63,10 @@ export async function tier(parts: SegmentChangeParts, options: TieringOptions): 
   const { state } = parts;
   await state.loadSegments();
   for (const segment of state.segments.all.filter(({ hasStub, isRemote }) => hasStub && !isRemote)) {
-    await changing(parts, segment, () => removeStub(state, segment));
+    // The stub may be all that is left of the segment, beside a file that somebody has put there.
+    const { gaps, mismatch } = await segment.lend(() => checkFile(segment.file, segment.sizeBytes, segment));
+    if (gaps.length > 0 || mismatch !== null) state.damage.suspect(segment);
+    else await changing(parts, segment, () => removeStub(state, segment));
   }
   if (state.config.tiering === "discard") await discardTiered(parts, options);
   await retryFailedReads(state);
@@ -114,6 +120,7 @@ async function offloadDue(parts: SegmentChangeParts, copies: SegmentCopies, opti
     // A volume that is short of space cannot wait until the whole segment is due. Moving it early loses nothing.
     if (!isDue && !(isShort && await isPartlyDue(parts, segment, localBytes))) return;
     if (segment === state.active) return await parts.roll();
+    if (isInDoubt(state, segment)) continue;
     if (isCopied(segment)) await offload(parts, segment, copies);
     else if (isShort && !reportedWaits.has(segment)) {
       reportedWaits.add(segment);
@@ -123,6 +130,11 @@ async function offloadDue(parts: SegmentChangeParts, copies: SegmentCopies, opti
     }
     if (!segment.isRemote) return;
   }
+}
+
+/** A better file may be put in the place of a damaged segment at any time, and must not be removed. */
+function isInDoubt({ damage }: LogState, segment: Segment): boolean {
+  return damage.holdsRemovals || damage.isDamaged(segment) || damage.has("suspect", segment);
 }
 
 /** Returns whether the start of a segment exceeds the local retention. `laterBytes` are those of the later segments. */
@@ -144,17 +156,29 @@ async function offload(parts: SegmentChangeParts, segment: Segment, copies: Segm
   const copy = await copies.stub(name);
   if (copy === undefined || lengthOf(copy.extents) < segment.sizeBytes) return;
   await copies.verify(copy);
-  // The file is damaged, or the backup still has the file from before a compaction.
-  if (!await hasBlocks(segment.file, blocksOf(copy.extents))) return void state.damage.suspect(segment);
+  // The file or the copy is damaged, or the backup still has the file from before a compaction.
+  const { gaps = [], endOffset = segment.endOffset } = copy.records ?? {};
+  const isWhole = gaps.length === 0 && endOffset >= segment.endOffset;
+  const matchesCopy = async (file: NamedFile) =>
+    isWhole && await isOwnFile(file, segment) && await hasBlocks(file, blocksOf(copy.extents));
+  const identity = await withNamedFile(
+    state,
+    segment,
+    async (file) => await matchesCopy(file) && await file.identity(),
+  );
+  if (identity === false) return void state.damage.suspect(segment);
   await indexing.verifyTimestamps(segment);
+  if (isInDoubt(state, segment)) return;
   const { maxTimestamp, hasUntimedBatches, hasWrongTimestamps } = segment.times;
   const stub = {
     ...copy,
+    sum: segment.fingerprint?.sum,
     modifiedMs: Math.max(copy.modifiedMs, segment.times.appendedMs),
     tiered: { maxTimestamp, hasUntimedBatches, hasWrongTimestamps },
   };
   await changing(parts, segment, async ({ flush }) => {
-    await sync.checkpoint(flush);
+    // A takeover starts its scan at the checkpoint's segment, even if the checkpoint is at the end of that.
+    await sync.coverBySnapshot(segment.endOffset + 1, flush);
     segment.hasStub = true;
     await stubFile(state.disk, segment.stubPath).write(fence, stub);
   });
@@ -162,8 +186,20 @@ async function offload(parts: SegmentChangeParts, segment: Segment, copies: Segm
   // may have been paused for long. So check that the backup still has the same objects.
   if (JSON.stringify((await copies.stub(name))?.extents) !== JSON.stringify(copy.extents)) return;
   await changing(parts, segment, async () => {
+    if (await withNamedFile(state, segment, (file) => file.identity()) !== identity) return;
     await switchTo(state, segment, stub);
     await fence.remove([segment.logPath]);
+  });
+}
+
+/** Opens the file that a removal would hit. The segment's own handle may be that of a file which somebody has replaced. */
+function withNamedFile<T>({ disk }: LogState, segment: Segment, use: (file: NamedFile) => Promise<T>): Promise<T> {
+  return segment.lend(async () => {
+    const file = await disk.open(segment.logPath, "read");
+    const read: FileHandle["read"] = (position, into) =>
+      segment.isEnding ? Promise.reject(new DiskError("closed", "read", file.path)) : file.read(position, into);
+    const stoppable = { path: file.path, read, size: () => file.size(), identity: () => file.identity() };
+    return await use(stoppable).finally(() => file.close());
   });
 }
 
@@ -173,7 +209,7 @@ async function adoptCopy(parts: SegmentChangeParts, segment: Segment, copies: Se
   const copy = await copies.stub(basename(segment.stubPath));
   if (copy === undefined || lengthOf(copy.extents) < segment.sizeBytes) return;
   await copies.verify(copy);
-  const stub = { ...copy, tiered: segment.stub?.tiered ?? copy.tiered };
+  const stub = { ...copy, sum: segment.fingerprint?.sum, tiered: segment.stub?.tiered ?? copy.tiered };
   await changing(parts, segment, async () => {
     await stubFile(state.disk, segment.stubPath).write(state.fence, stub);
     await switchTo(state, segment, stub);

@@ -27,6 +27,8 @@ export const stubSchema = z.object({
   /** When the .log file was last written, in wall-clock ms. */
   modifiedMs: z.number(),
   records: checkedRecordsSchema.optional(),
+  /** `Fingerprint.sum` of the segment. Absent if a restore wrote the stub. */
+  sum: z.int().optional(),
   /** The segment's `VerifiedTimes`, so that retention needs no download. Absent if a restore wrote the stub. */
   tiered: z.object({ maxTimestamp: z.number(), hasUntimedBatches: z.boolean(), hasWrongTimestamps: z.boolean() })
     .optional(),

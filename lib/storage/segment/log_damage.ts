@@ -20,10 +20,12 @@ export interface DamageOptions {
 /**
  * - `suspect`: waits to be examined, and to be healed if there is a backup.
  * - `unreadable`: gave I/O errors when it was examined. Served again as soon as the errors end.
- * - `lost`: missing or corrupt. Not served, whatever the files hold by now, until a takeover finds the records again.
+ * - `lost`: missing, corrupt, or in a file that nobody has confirmed. Not served until the next takeover.
+ * - `undecided`: may belong to an aborted transaction, which only lost records could tell. Unlike the undecided offsets
+ *   of `ProducerState`, these are never saved, because the records may come back.
  * - `given-up`: skipped by consumers. Unlike the offsets that compaction removes, these may have had a needed marker.
  */
-export type DamageKind = "suspect" | "unreadable" | "lost" | "given-up";
+export type DamageKind = "suspect" | "unreadable" | "lost" | "undecided" | "given-up";
 
 export class LogDamage {
   /** Why the last attempt to heal has failed, for example because the object store is unavailable. */
@@ -37,7 +39,7 @@ export class LogDamage {
     return this.options.backup;
   }
 
-  /** Whether retention and compaction must pause: a segment awaits healing, and the last attempt has not failed. */
+  /** Whether retention, compaction and tiering must pause: a segment awaits healing, and the last attempt has not failed. */
   get holdsRemovals(): boolean {
     return this.healingFailure === null && this.offsets("suspect").length > 0;
   }

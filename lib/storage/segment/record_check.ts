@@ -5,15 +5,15 @@ import { baseOffset, nextOffset, roundedMaxTimestamp, sizeInBytes } from "../../
 import { buildBatch } from "../../protocol/records/record.ts";
 import { DiskError } from "../../volume/disk/disk.ts";
 import { type BatchVisitor, scanPastDamage, type ScanRange, type ScanSource } from "./batch_scan.ts";
-import { MAX_SEGMENT_OFFSETS } from "./segment.ts";
+
+/** Relative offsets are kept in 32 bits; as in Apache Kafka a segment spans less than 2³¹. */
+export const MAX_SEGMENT_OFFSETS = 0x7fff_ffff;
 
 export interface RecordCheck {
   /** The offsets whose bytes are damaged or missing, ascending. Those that compaction has removed are no gap. */
   readonly gaps: OffsetRange[];
   /** The largest timestamp of the valid batches, in ms; −1 if they have none. */
   readonly maxTimestamp: number;
-  /** Where the last valid batch ends. */
-  readonly endPosition: number;
 }
 
 /**
@@ -47,7 +47,15 @@ export async function checkRecords(
     return visit?.(bytes, start, position);
   });
   if (stop !== "past-end-offset" && expectedOffset < range.endOffset) damagedUpTo(range.endOffset);
-  return { gaps, maxTimestamp, endPosition: expectedPosition };
+  return { gaps, maxTimestamp };
+}
+
+/** Work that derives something from a log has met offsets that are lost, and whose loss nobody has accepted. */
+export class GapError extends DiskError {
+  constructor(path: string, readonly offset: number) {
+    super("io", "derive from", path);
+    this.message = `${path} lacks records from offset ${offset} on`;
+  }
 }
 
 /** File systems with checksums report corrupt blocks as EIO. */

@@ -27,8 +27,3 @@ export function setContinuation(bytes: Uint8Array, start: number, isContinuation
 export function followsSync(bytes: Uint8Array, start: number, epoch: number): boolean {
   return leaderEpoch(bytes, start) === epoch;
 }
-
-/** Whether the batch at `start` was written by the leader of `epoch`. */
-export function isWrittenBy(bytes: Uint8Array, start: number, epoch: number): boolean {
-  return (leaderEpoch(bytes, start) & ~SIGN_BIT) === epoch;
-}

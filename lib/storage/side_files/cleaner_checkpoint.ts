@@ -19,29 +19,16 @@ import type { Fence } from "../../volume/fence.ts";
 
 const schema = z.object({
   cleanedUpTo: z.int().min(0),
-  setBackFrom: z.int().optional(),
   horizonMs: z.int().min(0).nullable().catch(null),
   mergedEpochs: z.array(z.object({ epoch: z.int(), baseOffset: z.int() })).optional(),
 });
 
 export interface CleanerCheckpoint {
   readonly cleanedUpTo: number;
-  /** The former `cleanedUpTo`, if records have returned since the last pass, and must be compacted again. */
-  readonly setBackFrom?: number | undefined;
   /** Wall-clock ms; null if no delete horizon is pending. */
   readonly horizonMs: number | null;
   /** The leader epochs that may begin inside a segment, ascending. */
   readonly mergedEpochs?: readonly SegmentName[] | undefined;
-}
-
-/** Returns the offset below which compaction may have rewritten segments. */
-export function rewrittenUpTo(checkpoint: CleanerCheckpoint | null): number {
-  return Math.max(checkpoint?.cleanedUpTo ?? 0, checkpoint?.setBackFrom ?? 0);
-}
-
-/** Returns a checkpoint by which the records from `cleanedUpTo` on are compacted again. */
-export function setBack(checkpoint: CleanerCheckpoint, cleanedUpTo: number): CleanerCheckpoint {
-  return { ...checkpoint, cleanedUpTo, setBackFrom: rewrittenUpTo(checkpoint) };
 }
 
 /** Reads the checkpoint of the partition in `folder`. @throws {DiskError} unless it is merely missing or damaged */
@@ -57,11 +44,10 @@ export function writeCleanerCheckpoint(fence: Fence, checkpoint: CleanerCheckpoi
 /** Returns the path and contents of the checkpoint for the partition in `folder`. */
 export function cleanerCheckpointFile(
   folder: string,
-  { cleanedUpTo, setBackFrom, horizonMs, mergedEpochs = [] }: CleanerCheckpoint,
+  { cleanedUpTo, horizonMs, mergedEpochs = [] }: CleanerCheckpoint,
 ): Replacement {
   const fields = {
     cleanedUpTo,
-    setBackFrom,
     ...(horizonMs === null ? {} : { horizonMs }),
     ...mergedEpochs.length > 0 && { mergedEpochs },
   };

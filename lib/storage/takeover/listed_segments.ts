@@ -4,143 +4,163 @@
  * before it, in which a deposed leader may have written to the same offsets, and it keeps its `.txnindex`.
  */
 
-import { partitionPoint } from "../../base/partition_point.ts";
+import { contains } from "../../base/offset_range.ts";
 import {
-  CLEANER_CHECKPOINT_NAME,
   logFileName,
   parseSegmentFileName,
-  type PartitionState,
   partitionStateOf,
   segmentFileName,
   type SegmentState,
-  stemOfFile,
 } from "../../partition_state.ts";
-import { baseOffset } from "../../protocol/records/batch.ts";
+import { ignoreNotFound } from "../../volume/disk/disk.ts";
 import type { Fence } from "../../volume/fence.ts";
 import { stubPathOf } from "../remote/stub.ts";
-import { checkRecords, wholeSegment } from "../segment/record_check.ts";
-import { SKIPPED_OFFSETS } from "../segment/segment.ts";
-import { isWrittenBy } from "../segment/sync_evidence.ts";
+import { checkFile } from "../segment/file_check.ts";
+import { Fingerprint } from "../segment/fingerprint.ts";
+import { isBadSector } from "../segment/record_check.ts";
 import type { Manifest } from "../side_files/manifest.ts";
-import type { RecoveryCheckpoint, SegmentSizes } from "../side_files/recovery_checkpoint.ts";
+import { isOwn, listedNames, type RecoveryCheckpoint } from "../side_files/recovery_checkpoint.ts";
 import type { PartitionFolder } from "./partition_folder.ts";
 
-type SegmentSource = Pick<Fence, "folder" | "openUnchecked">;
-
-/**
- * Returns the .log files that should exist, and the live segments, including those without a file.
- * @throws {DiskError}
- */
-export async function listedSegments(
-  source: SegmentSource,
-  folder: PartitionFolder,
-  { manifest, checkpoint }: { readonly manifest: Manifest | null; readonly checkpoint: RecoveryCheckpoint | null },
-) {
-  const isListReliable = !folder.names.has(CLEANER_CHECKPOINT_NAME) || hasCompleteLists(manifest);
-  const listed = isListReliable ? listedSizes(checkpoint, manifest) : new Map<string, number>();
-  const missingNames = missingSegments(folder, listed, manifest?.logStartOffset ?? checkpoint?.logStartOffset ?? 0);
-  const expected = await expectedSegments(source, folder, missingNames, unlistedSegments(folder, listed, checkpoint));
-  return { listed, expected, isListOutdated: !isListReliable || missingNames.length > 0 };
+/** What the side files say about one segment. */
+export interface Listing {
+  /** The size of the .log file; 0 if it is not known. */
+  readonly bytes: number;
+  readonly fingerprint: Fingerprint | null;
+  /** See `Segment.replacement`. */
+  readonly replacement?: Fingerprint;
+  /** Whether the file has been replaced, by compaction or a repair, since the checkpoint was written. */
+  readonly isReplaced?: boolean;
 }
 
-/** Returns the folder's state, in which a missing segment ends the segment before it, but is not live itself. */
-export function stateWithListedEnds(
-  { state, names }: PartitionFolder,
-  expected: readonly SegmentState[],
-): PartitionState {
-  return { ...state, live: expected.filter((segment) => names.has(logNameOf(segment))) };
+export interface ListedFolder extends PartitionFolder {
+  readonly manifest: Manifest | null;
+  readonly checkpoint: RecoveryCheckpoint | null;
+  readonly logStartOffset: number;
+  /** Whether the log is known to have had the records from `logStartOffset` on. */
+  readonly isStartKnown: boolean;
+  readonly isCompacted: boolean;
 }
 
-/** Whether the last leader kept the lists complete. Up to 0.6.0, a leader compacts without a new checkpoint. */
-function hasCompleteLists(manifest: Manifest | null): boolean {
-  return manifest !== null && parseSegmentFileName(manifest.segments?.at(-1) ?? "")?.epoch === manifest.epoch;
+export interface ListedSegments {
+  /** The live segments, including those that have no file. */
+  readonly expected: readonly SegmentState[];
+  /** By the name of the .log file. */
+  readonly listed: ReadonlyMap<string, Listing>;
+  /** The listed .log files that compaction has merged into an earlier one, or may have. */
+  readonly merged: ReadonlySet<string>;
+  /** Whether the checkpoint's list must not be used again. */
+  readonly isListOutdated: boolean;
 }
 
-/** Returns the .log files that should exist, each with its size, or 0 if that is not known. */
-export function listedSizes(checkpoint: RecoveryCheckpoint | null, manifest: Manifest | null = null): SegmentSizes {
-  const begun = hasCompleteLists(manifest) ? manifest!.segments! : [];
-  const later = begun.filter((name) => parseSegmentFileName(name)!.baseOffset >= (checkpoint?.segmentBase ?? 0));
-  const sizes = new Map(checkpoint?.sealedSizes);
-  for (const name of later) sizes.set(name, 0);
-  if (checkpoint?.sealedSizes === undefined) return sizes;
-  return sizes.set(logFileName(checkpoint.leaderEpoch ?? 0, checkpoint.segmentBase), checkpoint.position);
-}
-
-/** Returns the names of the listed .log files that are missing, unless their offsets are deleted or replaced. */
-export function missingSegments(
-  { state: { live, orphans }, names }: PartitionFolder,
-  listed: SegmentSizes,
-  logStartOffset: number,
-): string[] {
-  // Version 0.6.0 lists only the newest segments, but a `.txnindex` between two segments also shows a loss.
-  const indexed = orphans.map(({ name }) => name).filter((name) =>
-    name.endsWith(".txnindex") && parseSegmentFileName(name)!.baseOffset < (live.at(-1)?.baseOffset ?? 0)
-  );
-  return [...listed.keys(), ...indexed.map((name) => segmentFileName(stemOfFile(name), "log"))].filter((name) => {
-    if (names.has(name) || names.has(stubPathOf(name))) return false;
-    const { epoch, baseOffset } = parseSegmentFileName(name)!;
-    const before = live[partitionPoint(live, (segment) => segment.baseOffset <= baseOffset) - 1];
-    // A later leader has replaced the segment, if that leader's own begins at or before the same offset.
-    return before === undefined ? (live[0]?.baseOffset ?? Infinity) > logStartOffset : before.epoch <= epoch;
-  });
-}
-
-/** Returns the names of a compacted log's .log files that lie between listed ones. Somebody has put those back. */
-function unlistedSegments(
-  { state, names }: PartitionFolder,
-  listed: SegmentSizes,
-  checkpoint: RecoveryCheckpoint | null,
-): string[] {
-  if (!names.has(CLEANER_CHECKPOINT_NAME) || listed.size === 0 || checkpoint?.sealedSizes === undefined) return [];
-  const sealed = state.live.filter(({ baseOffset, isRemote }) => baseOffset < checkpoint.segmentBase && !isRemote);
-  return sealed.map(logNameOf).filter((name) => !listed.has(name));
-}
-
-/**
- * Returns the live segments, with the missing ones. Leaves out a missing or unlisted segment if compaction has merged
- * it into the segment before: its old file would hide the rest of the merged one. @throws {DiskError}
- */
-async function expectedSegments(
-  fence: SegmentSource,
-  { state, names }: PartitionFolder,
-  missingNames: readonly string[],
-  unlistedNames: readonly string[],
-): Promise<readonly SegmentState[]> {
-  const doubtful = new Set([...missingNames, ...unlistedNames]);
-  if (doubtful.size === 0) return state.live;
-  const kept = names.union(doubtful);
-  const classify = () => partitionStateOf(Array.from(kept, (name) => ({ name, size: 0 }))).live;
-  const live = classify();
-  for (const [at, segment] of names.has(CLEANER_CHECKPOINT_NAME) ? live.entries() : []) {
-    const isPresent = names.has(logNameOf(segment)) && kept.has(logNameOf(segment));
-    if (!isPresent || segment.endOffset! - segment.baseOffset >= SKIPPED_OFFSETS) continue;
-    let end = at + 1;
-    while (end < live.length && doubtful.has(logNameOf(live[end]))) end++;
-    const following = live.slice(at + 1, end);
-    const mergedOffset = following.length > 0 ? await lastMergedOffset(fence, segment, following) : -1;
-    for (const one of following) if (one.baseOffset <= mergedOffset) kept.delete(logNameOf(one));
+/** Opens a file only if the checkpoint announces its replacement. @throws {DiskError} */
+export async function listedSegments(fence: Fence, folder: ListedFolder): Promise<ListedSegments> {
+  const { names, manifest, checkpoint, logStartOffset } = folder;
+  // A leader of version 0.7.0 or earlier swaps compacted files in without listing them first.
+  const isExact = !folder.isCompacted ||
+    (checkpoint?.fingerprints !== undefined && manifest?.fingerprintEpoch === manifest?.epoch);
+  const listed = listingsOf(checkpoint, manifest, isExact);
+  const replacements = Object.entries(checkpoint?.replacements ?? {});
+  for (const [name, text] of replacements) {
+    const listing = await afterReplacement(fence, name, listed.get(name), Fingerprint.parse(text)!);
+    if (listing !== undefined) listed.set(name, listing);
   }
-  return classify();
+
+  const kept = new Set([...names, ...listed.keys().filter((name) => !hasFile(names, name))]);
+  const classify = () => partitionStateOf(Array.from(kept, (name) => ({ name, size: 0 })));
+  const { segments, live } = kept.size === names.size ? folder.state : classify();
+  const dropped = new Set<string>();
+  let cover: Listing | undefined;
+  for (const segment of segments) {
+    const name = logNameOf(segment);
+    const listing = listed.get(name);
+    const isPresent = hasFile(names, name);
+    // The old file of a merged segment would hide the rest of the new one. So would a file from elsewhere.
+    const isCovered = segment.baseOffset < (cover?.fingerprint?.endOffset ?? 0) &&
+      (listing === undefined || !isPresent || (cover!.isReplaced === true && !listing.isReplaced));
+    if (isCovered || (!isExact && !isPresent && mayBeMerged(segment, folder))) dropped.add(name);
+    else if (listing?.fingerprint) cover = listing;
+  }
+  for (const name of dropped) for (const path of [name, stubPathOf(name)]) kept.delete(path);
+  const served = () => (dropped.size > 0 || kept.size > names.size ? classify().live : live);
+  const isDeleted = (one: SegmentState) => !hasFile(names, logNameOf(one)) && one.endOffset! <= logStartOffset;
+  let expected = served().filter((one) => one.endOffset === null || !isDeleted(one));
+  if (folder.isStartKnown && (expected[0]?.baseOffset ?? Infinity) > logStartOffset) {
+    kept.add(logFileName(0, logStartOffset));
+    expected = classify().live.filter(({ baseOffset }) => baseOffset >= logStartOffset);
+  }
+  const isListOutdated = dropped.size + replacements.length > 0 || (!isExact && checkpoint?.fingerprints !== undefined);
+  return { expected, listed, merged: dropped.intersection(listed), isListOutdated };
+}
+
+/** Returns the segments that the side files list. */
+function listingsOf(
+  checkpoint: RecoveryCheckpoint | null,
+  manifest: Manifest | null,
+  trustsFingerprints: boolean,
+): Map<string, Listing> {
+  const listed = new Map<string, Listing>();
+  // An earlier version keeps the list of the leader before it, as an unknown key.
+  const isComplete = parseSegmentFileName(manifest?.segments?.at(-1) ?? "")?.epoch === (manifest?.epoch ?? -1);
+  for (const name of isComplete ? manifest!.segments! : []) {
+    const isLater = parseSegmentFileName(name)!.baseOffset >= (checkpoint?.segmentBase ?? 0);
+    if (isLater) listed.set(name, { bytes: 0, fingerprint: null });
+  }
+  if (!isOwn(checkpoint)) return listed;
+  for (const [at, name] of listedNames(checkpoint).entries()) {
+    const bytes = checkpoint.sealedSizes?.get(name) ?? checkpoint.position;
+    const fingerprint = trustsFingerprints ? Fingerprint.parse(checkpoint.fingerprints?.get(name)) : null;
+    // The name that stands for unknown segments in front of the log must not cut one of those short when it is back.
+    const isInvented = at === 0 && bytes === 0 && fingerprint === null && parseSegmentFileName(name)!.epoch === 0;
+    if (!isInvented) listed.set(name, { bytes, fingerprint });
+  }
+  return listed;
+}
+
+/** Whether a segment has its .log file or its stub. */
+export function hasFile(names: ReadonlySet<string>, logName: string): boolean {
+  return names.has(logName) || names.has(stubPathOf(logName));
 }
 
 export function logNameOf({ stem }: SegmentState): string {
   return segmentFileName(stem, "log");
 }
 
-/** Returns the base offset of the last batch that compaction has moved from `following` into `segment`, or −1. */
-async function lastMergedOffset(fence: SegmentSource, segment: SegmentState, following: readonly SegmentState[]) {
-  const file = await fence.openUnchecked(`${fence.folder}/${logNameOf(segment)}`, "read");
+/** For a segment without a file. If it is lost instead, the segment before it ends early, which an examination finds. */
+function mayBeMerged({ baseOffset, endOffset }: SegmentState, { state: { live }, checkpoint }: ListedFolder): boolean {
+  return endOffset !== null && live[0]?.baseOffset < baseOffset &&
+    (!isOwn(checkpoint) || baseOffset < checkpoint.segmentBase) &&
+    !checkpoint?.lost?.some((range) => contains(range, baseOffset));
+}
+
+/** Finds out which of two files has a segment's name. */
+async function afterReplacement(
+  fence: Fence,
+  name: string,
+  former: Listing | undefined,
+  replacement: Fingerprint,
+): Promise<Listing | undefined> {
   try {
-    let mergedOffset = -1;
-    const endOffset = following.at(-1)!.endOffset ?? Number.MAX_SAFE_INTEGER;
-    await checkRecords(file, wholeSegment({ ...segment, endOffset }, await file.size()), (bytes, start) => {
-      const origin = following.findLast((one) => one.baseOffset <= baseOffset(bytes, start));
-      const isLateWrite = origin !== undefined && origin.epoch > segment.epoch &&
-        isWrittenBy(bytes, start, segment.epoch);
-      if (origin !== undefined && !isLateWrite) mergedOffset = baseOffset(bytes, start);
-    });
-    return mergedOffset;
-  } finally {
-    await file.close();
+    const file = await fence.openUnchecked(`${fence.folder}/${name}`, "read");
+    try {
+      const bytes = await file.size();
+      const known = {
+        ...parseSegmentFileName(name)!,
+        endOffset: replacement.endOffset,
+        fingerprint: null,
+        givenUp: [],
+      };
+      // A damaged file can have any size, but the sizes of two intact ones tell them apart.
+      const needsCheck = !replacement.isCompacted || bytes === (former?.bytes || bytes);
+      const check = bytes === replacement.bytes && needsCheck ? await checkFile(file, bytes, known) : undefined;
+      const isNew = check ? check.fingerprint.sum === replacement.sum && check.gaps.length === 0 : true;
+      if (bytes === replacement.bytes && isNew) return { bytes, fingerprint: replacement, isReplaced: true };
+    } finally {
+      await file.close();
+    }
+  } catch (error) {
+    if (!isBadSector(error)) ignoreNotFound(error);
   }
+  // The new file may be the one that was lost, and may come back.
+  return former && { ...former, replacement };
 }

@@ -32,6 +32,7 @@ const layers: Record<string, readonly string[]> = {
     "journal segment",
     "side_files wal",
     "log",
+    "repair",
     "takeover compaction",
     "image",
     "inspection .",

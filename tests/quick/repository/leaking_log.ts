@@ -1,10 +1,10 @@
 /** Input for `test_runner_test.ts`: two tests without assertions, of which the leak check must fail the second. */
 
 import { defaultLogConfig } from "../../../lib/storage/log/log_config.ts";
-import { PartitionLog } from "../../../lib/storage/partition_log.ts";
 import type { Disk } from "../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { SimulatedClock } from "../../support/simulation/simulated_clock.ts";
+import { takeOverFolder } from "../../support/take_over.ts";
 import { withOverrides } from "../../support/volumes/intercept.ts";
 import { noSession } from "../../support/volumes/no_session.ts";
 import { withFolder } from "../../support/volumes/temporary_folder.ts";
@@ -13,7 +13,7 @@ import { batchOf, produce } from "../storage/support.ts";
 function writeAndRelinquish(disk: Disk): Promise<void> {
   return withFolder(async (folder) => {
     const options = { leaderEpoch: 1, config: defaultLogConfig, clock: new SimulatedClock(), barrier: noSession };
-    const log = await PartitionLog.takeOver(disk, folder, options);
+    const log = await takeOverFolder(disk, folder, options);
     await produce(log, batchOf(1));
     await log.relinquish();
   });

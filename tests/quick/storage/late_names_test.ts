@@ -9,6 +9,7 @@ import { readPartitionFolder } from "../../../lib/storage/takeover/partition_fol
 import type { Disk } from "../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { CachingDisk } from "../../support/simulation/caching_disk.ts";
+import { takeOverFolder } from "../../support/take_over.ts";
 import { noSession, soleOwner } from "../../support/volumes/no_session.ts";
 import { batchOf, type Bench, numbers, offsetsOf, produce, storageTest } from "./support.ts";
 
@@ -26,8 +27,7 @@ function machines({ folder, clock }: Bench): Machine[] {
     const config = { ...defaultLogConfig, segmentBytes: 300 };
     return {
       disk,
-      takeOver: (leaderEpoch) =>
-        PartitionLog.takeOver(disk, folder, { barrier: noSession, leaderEpoch, config, clock }),
+      takeOver: (leaderEpoch) => takeOverFolder(disk, folder, { barrier: noSession, leaderEpoch, config, clock }),
     };
   });
 }

@@ -12,6 +12,7 @@ import {
 import { CommitBarrier } from "../../../lib/storage/commit_barrier.ts";
 import { defaultLogConfig } from "../../../lib/storage/log/log_config.ts";
 import { createResources } from "../../../lib/storage/log/resources.ts";
+import { Fingerprint } from "../../../lib/storage/segment/fingerprint.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { openBelow } from "../../support/processes/open_descriptors.ts";
 import { needsLinux } from "../../support/processes/programs.ts";
@@ -220,6 +221,8 @@ storageTest(
     const places = order.map((operation) => operations.indexOf(operation));
     assert.ok(!places.includes(-1), operations.join("\n"));
     assert.deepEqual(places, [...places].sort((a, b) => a - b));
+    const sealed = new Fingerprint(0);
+    sealed.add(Deno.readFileSync(bench.path(old)), 0, 0);
     assert.deepEqual(bench.json("recovery-checkpoint.json"), {
       segmentBase: 1,
       bytePos: 0,
@@ -227,6 +230,7 @@ storageTest(
       leaderEpoch: 1,
       logStartOffset: 0,
       sealedSizes: { [old]: batchOfBytes(500).length },
+      fingerprints: [`${sealed}`, `${new Fingerprint(1)}`],
     });
     await log.relinquish();
   },
@@ -295,6 +299,7 @@ storageTest(
     bench.assertClosed();
     assert.deepEqual(bench.json("manifest.json"), {
       epoch: 1,
+      fingerprintEpoch: 1,
       highWatermark: 3,
       logStartOffset: 0,
       segments: [logFileName(1, 0)],
@@ -317,6 +322,7 @@ storageTest("A superseded leader closes its files without writing when it relinq
   assert.equal(old.ending, "superseded");
   assert.deepEqual(bench.json("manifest.json"), {
     epoch: 2,
+    fingerprintEpoch: 2,
     highWatermark: 2,
     logStartOffset: 0,
     segments: [logFileName(1, 0), logFileName(2, 2)],

@@ -20,7 +20,7 @@ for (const without of ["nothing", "producer-state.snapshot", "recovery-checkpoin
 
     const full = new Bench(bench.path("data/t1/0"));
     const log = await full.takeOver(1);
-    assert.deepEqual(log.report.damages, []);
+    assert.deepEqual([log.report.tornTail, log.lostOffsets], [null, []]);
     assert.deepEqual([log.logStartOffset, log.highWatermark, log.lastStableOffset], [0, 500, 500]);
     const records = await consume(log);
     assert.deepEqual(records, numbers(0, 500).map((offset) => ({ offset, value: `${offset + 1}` })));

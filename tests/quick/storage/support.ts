@@ -5,6 +5,8 @@
 
 import assert from "node:assert/strict";
 import type { Clock, Timer } from "../../../lib/base/clock.ts";
+import { ErrorCode } from "../../../lib/base/errors.ts";
+import { type OffsetRange, union } from "../../../lib/base/offset_range.ts";
 import { lastOffset, nextOffset, sizeInBytes } from "../../../lib/protocol/records/batch.ts";
 import { buildEndTransactionMarker } from "../../../lib/protocol/records/control.ts";
 import { type BatchInput, buildBatch, recordsOf } from "../../../lib/protocol/records/record.ts";
@@ -12,6 +14,8 @@ import type { AppendOutcome } from "../../../lib/storage/log/log_appender.ts";
 import { defaultLogConfig, type LogConfig } from "../../../lib/storage/log/log_config.ts";
 import type { ReadOutcome, ReadRequest } from "../../../lib/storage/log/log_reader.ts";
 import { PartitionLog, type TakeOverOptions } from "../../../lib/storage/partition_log.ts";
+import { acceptLosses, LossError, recordedLosses, shownOffsets } from "../../../lib/storage/repair/loss_report.ts";
+import { WITHOUT_BACKUP } from "../../../lib/storage/repair/repair.ts";
 import {
   type Disk,
   DiskError,
@@ -21,6 +25,7 @@ import {
   type OpenMode,
 } from "../../../lib/volume/disk/disk.ts";
 import { Fence, LEADER_ROLE } from "../../../lib/volume/fence.ts";
+import { takeOverFolder } from "../../support/take_over.ts";
 import { isFencedRemoval, isOwnerName } from "../../support/volumes/fenced_names.ts";
 import { HandleRegistry } from "../../support/volumes/handle_registry.ts";
 import { parseUnchecked } from "../../support/volumes/json_files.ts";
@@ -188,7 +193,7 @@ export class Bench {
     const note = (message: string, fields?: Readonly<Record<string, unknown>>) => {
       this.messages.push(`${message} ${JSON.stringify(fields)}`);
     };
-    return PartitionLog.takeOver(this.disk, this.folder, {
+    return takeOverFolder(this.disk, this.folder, {
       barrier: noSession,
       leaderEpoch,
       config: { ...defaultLogConfig, ...config },
@@ -196,6 +201,12 @@ export class Bench {
       logger: { info: note, warn: note, error: note },
       ...options,
     });
+  }
+
+  /** Accepts the recorded losses as `kaas repair` does, and takes over without a backup. */
+  async takeOverAccepting(leaderEpoch: number, config: Partial<LogConfig> = {}): Promise<PartitionLog> {
+    await acceptRecordedLosses(this.disk, this.folder);
+    return await this.takeOver(leaderEpoch, config, { healing: WITHOUT_BACKUP });
   }
 
   /** Deposes whoever leads. */
@@ -345,4 +356,41 @@ export function numbers(first: number, count: number): number[] {
 
 export function endMarker(producerId: number, result: "commit" | "abort"): Uint8Array {
   return buildEndTransactionMarker({ result, producerId, producerEpoch: 0, coordinatorEpoch: 0 }, 1_000);
+}
+
+export function offsetRange(firstOffset: number, endOffset: number): OffsetRange {
+  return { firstOffset, endOffset };
+}
+
+/** The error of a takeover that must leave its partition offline because of a loss. */
+export async function lossErrorOf(takingOver: Promise<PartitionLog>): Promise<LossError> {
+  const outcome = await takingOver.then((log) => log.abandon(), (error) => error);
+  if (outcome instanceof LossError) return outcome;
+  throw outcome ?? new assert.AssertionError({ message: "the takeover has succeeded despite a loss" });
+}
+
+/** The offsets that such a takeover asks a person to give up. They end at Infinity if the log's end is unknown. */
+export async function offlineFor(takingOver: Promise<PartitionLog>): Promise<OffsetRange[]> {
+  return union((await lossErrorOf(takingOver)).losses.flatMap(shownOffsets));
+}
+
+/** Asks the leader to give up what it has reported, which must be something. */
+export async function acceptRecordedLosses(disk: Disk, folder: string): Promise<void> {
+  const losses = await recordedLosses(disk, folder);
+  assert.notDeepEqual(losses, [], "no loss is recorded");
+  await acceptLosses(disk, folder, losses);
+}
+
+/** Has an open log examine all its segments, and act on an accepted loss. It stalls if that changes a file. */
+export function healWithoutBackup(log: PartitionLog): Promise<void> {
+  log.suspect(0, log.logEndOffset);
+  return log.heal(WITHOUT_BACKUP);
+}
+
+/** The error of a `read_committed` fetch; NONE if it has none. */
+export async function errorAt(log: PartitionLog, offset: number): Promise<ErrorCode> {
+  const outcome = await log.read({ offset, maxBytes: 1000, minOneBatch: true, limit: "lastStableOffset" });
+  if (outcome.kind === "refused") return outcome.errorCode;
+  outcome.release();
+  return ErrorCode.NONE;
 }

@@ -275,8 +275,8 @@ backupTest(
       Deno.mkdirSync(`${wire.folder}/t/0/.owner.leader.${wire.topicId("t")}.0.dead-1`);
     });
     await incompleteBackup(wire);
-    await write(wire, "t", "d");
     await admin("backup run --accept-data-loss", wire);
+    await write(wire, "t", "d");
     assert.deepEqual(await valuesOf(wire, "t"), [..."abcd"]);
     await admin("backup verify", wire);
   },

@@ -12,7 +12,6 @@ import { effectiveSettings } from "../../../lib/config/topic_config.ts";
 import type { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
 import { recordsIn } from "../../../lib/network/client/record_reader.ts";
 import { logConfigOf } from "../../../lib/storage/log/log_config.ts";
-import { PartitionLog } from "../../../lib/storage/partition_log.ts";
 import { ChangeLock } from "../../../lib/volume/state/change_lock.ts";
 import { write } from "../../support/backup/support.ts";
 import { WireBroker } from "../../support/brokers/wire_broker.ts";
@@ -21,6 +20,7 @@ import { commitOffset, succeeds, transactionalAt } from "../../support/clients/w
 import { forEachSeed } from "../../support/seeds.ts";
 import { SeededRandom } from "../../support/simulation/seeded_random.ts";
 import { SimulatedDisk } from "../../support/simulation/simulated_disk.ts";
+import { takeOverFolder } from "../../support/take_over.ts";
 import { noSession } from "../../support/volumes/no_session.ts";
 
 const dataFolder = "/simulated";
@@ -67,13 +67,13 @@ async function published(disk: SimulatedDisk): Promise<typeof expected | null> {
   const topicId = (await idFile(disk, `${dataFolder}/t`).read()).value?.topicId;
   if (topicId === undefined) return null;
   const config = logConfigOf(effectiveSettings(new Map(), BrokerConfig.of()), BrokerConfig.of());
-  const log = await PartitionLog.takeOver(disk, `${dataFolder}/t/0`, {
+  const log = await takeOverFolder(disk, `${dataFolder}/t/0`, {
     barrier: noSession,
     leaderEpoch: 2 ** 31 - 1,
     config,
     clock,
   });
-  assert.deepEqual(log.report.damages, []);
+  assert.deepEqual(log.report.tornTail, null);
   const values: string[] = [];
   for (
     const range = { topic: "t", partition: 0, offset: 0, endOffset: log.report.logEndOffset };

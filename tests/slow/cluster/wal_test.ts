@@ -195,23 +195,22 @@ clusterTest("A lost WAL is reported, and putting it back recovers its records", 
   const verify = () => complaintOf("inspect-partition orders/15 --verify", "--data", dataFolder);
   const repair = () => complaintOf("repair --yes", "--data", dataFolder);
   assert.match(await verify(), /LOST: offsets \d+ and later/);
-  assert.match(await repair(), /orders\/15: offsets \d+ and later.*put it back/);
+  assert.match(await repair(), /orders\/15 may lack records.*put them back/);
 
   await broker.restart();
   const health = () =>
     run(["admin", "health", "--bootstrap", broker.bootstrap]).then((result) => JSON.stringify(result));
-  await until(async () => /orders\/\d+ lacks offsets.*kaas repair/.test(await health()), "a report");
-  await load.progress();
-  assert.match(await verify(), /LOST: offsets \d+ to 21474836\d+/);
-  assert.match(await complaintOf("repair", "--data", dataFolder), /orders\/15: offsets \d+ to 21474836\d+/);
+  await until(async () => /write-ahead log is missing or damaged.*kaas repair/.test(await health()), "a report");
+  const shows = (pattern: RegExp) => async () => pattern.test(await complaintOf("repair", "--data", dataFolder));
+  await until(shows(/In orders\/15, the write-ahead log .* gives up offsets \d+ and later/), "the loss of orders/15");
 
   assert.ok(succeeds("cp", "-r", `${dataFolder}/.moved/.`, `${dataFolder}/.wal@kaas`));
   await Deno.remove(`${dataFolder}/.moved`, { recursive: true });
-  assert.match(await repair(), /The lost records of these partitions have been recovered/);
-  await broker.terminate();
-  await broker.restart();
+  await until(shows(/^(?!.*the write-ahead log is missing)/), "all partitions to find the WAL");
+  await adminText(`repair --yes --data ${dataFolder}`);
+  await load.progress();
   await load.verify();
-  assert.doesNotMatch(await health(), /lacks offsets|may have lost/);
+  assert.doesNotMatch(await health(), /stalled|lacks offsets|may have lost/);
   assert.match(await adminText(`inspect-partition orders/15 --verify --data ${dataFolder}`), /no corruption/);
   assert.match(await adminText(`repair --data ${dataFolder}`), /Nothing needs a repair/);
   await broker.terminate();
@@ -246,13 +245,15 @@ clusterTest(
     await broker.kill();
     await Deno.remove(`${dataFolder}/.wal@kaas`, { recursive: true });
     await broker.restart();
-    const later = new KeyedLoad(cluster, "orders", PARTITIONS);
-    await later.progress();
+    const losses = async () => (await run(["admin", "repair", "--data", dataFolder])).out;
+    await until(async () => !/may lack records/.test(await losses()), "the losses to be recorded");
     await adminText("topics delete orders --yes", broker);
     const undelete = ["topics undelete orders", "--bootstrap", broker.bootstrap] as const;
-    assert.match(await complaintOf(...undelete), /lacks records of a damaged write-ahead log: run kaas repair/);
-    assert.match(await adminText(`repair --yes --data ${dataFolder}`), /gives them up permanently/);
+    assert.match(await complaintOf(...undelete), /the write-ahead log is missing or damaged.*run kaas repair/);
+    assert.match(await adminText(`repair --yes --data ${dataFolder}`), /gives up offsets \d+ and later/);
     await adminText("topics undelete orders", broker);
+    const later = new KeyedLoad(cluster, "orders", PARTITIONS);
+    await later.progress();
     await later.verify();
     assert.match(await adminText(`repair --data ${dataFolder}`), /Nothing needs a repair/);
   },

@@ -16,7 +16,6 @@ import {
 } from "../../../backup/restored_settings.ts";
 import type { Snapshot, SnapshotStore } from "../../../backup/snapshots/snapshot_store.ts";
 import { latestOf, readCoordinators } from "../../../backup/snapshots/stored_coordinators.ts";
-import { repairAdvice } from "../../../base/advice.ts";
 import { mapLimited } from "../../../base/async/map_limited.ts";
 import { expiryMs, finishesWithin } from "../../../base/clock.ts";
 import { ErrorCode, isRefusal, KafkaError } from "../../../base/errors.ts";
@@ -206,11 +205,6 @@ export class TopicRecovery {
       write: async (index, target, ending) => {
         const { directory } = locations[index];
         const image = await withUnservedLog(this.options, directory, async (log) => {
-          // The undeleted topic gets a new ID, so the missing records could not be recovered from the WAL afterwards.
-          if (log.awaitsWal) {
-            const problem = `partition ${index} lacks records of a damaged write-ahead log`;
-            throw new KafkaError(ErrorCode.CORRUPT_MESSAGE, `${problem}: ${repairAdvice(dataFolder)}`);
-          }
           using cut = log.cut();
           return await cut.image(() => Promise.resolve());
         });

@@ -37,6 +37,7 @@ import { openSimulatedBroker } from "../../../support/brokers/simulated_broker.t
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
+import { takeOverFolder } from "../../../support/take_over.ts";
 import { noSession } from "../../../support/volumes/no_session.ts";
 import { numbers, offsetsOf } from "../../storage/support.ts";
 
@@ -247,7 +248,7 @@ export class BackupWorld {
       clock: this.broker.clock,
       resources: this.storage.resources.shared,
     };
-    return PartitionLog.takeOver(disk, folder, { ...options, barrier: noSession });
+    return takeOverFolder(disk, folder, { ...options, barrier: noSession });
   }
 
   /** Asserts that a log serves every offset from its start, at most `start`, to at least `end`, without the cache. */

@@ -8,6 +8,7 @@ import { LOCATION } from "../../../../lib/cluster/topics/data_folders.ts";
 import { segmentStem } from "../../../../lib/partition_state.ts";
 import { buildBatch } from "../../../../lib/protocol/records/record.ts";
 import type { PartitionLog } from "../../../../lib/storage/partition_log.ts";
+import { WITHOUT_BACKUP } from "../../../../lib/storage/repair/repair.ts";
 import { closedSize } from "../../../../lib/storage/unopened_log.ts";
 import { type Disk, DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { exists } from "../../../../lib/volume/disk/exists.ts";
@@ -489,11 +490,20 @@ for (const lost of [[`other/${ID}`, `base/t/0/${LOCATION}`], [`other/${ID}`], ["
       await partitions.relinquishAll();
       for (const path of lost) await Deno.remove(`${root}/${path}`, { recursive: true });
       assert.ok(await logOf(lead(2)) === null);
-      for (const { repair } of await findDamage({ disk, random: systemRandom, dataFolder: `${root}/base` })) {
-        await repair!();
+      const repairAll = async () => {
+        const damages = await findDamage({ disk, random: systemRandom, dataFolder: `${root}/base` });
+        for (const { repair } of damages) await repair!();
+      };
+      await repairAll();
+      const partition = lead(3);
+      // The home folder still shows that the log had begun, so its offsets are given up, and not used again.
+      const skipsOffsets = lost.length === 2;
+      if (skipsOffsets) {
+        assert.equal(await logOf(partition), null);
+        await repairAll();
+        await partition.heal(WITHOUT_BACKUP);
       }
-      const log = await logOf(lead(3));
-      assert.equal(log.logEndOffset - log.logStartOffset, lost[0] === "base/t/0" ? 1 : 0);
+      assert.equal((await logOf(partition)).logEndOffset, skipsOffsets ? 2 ** 31 : lost[0] === "base/t/0" ? 1 : 0);
     });
   });
 }

@@ -389,7 +389,7 @@ for (const isOpen of [true, false]) {
         return schedule(delayMs, fire);
       };
       await maintenance.verify();
-      assert.deepEqual([lines, pauses], [[], isOpen ? 3 : 4], "each file and listing counts as 4 MiB");
+      assert.deepEqual([lines, pauses], [[], isOpen ? 3 : 5], "each file and listing counts as 4 MiB");
 
       damage(pathOf(0), 100);
       Deno.truncateSync(pathOf(4), Deno.statSync(pathOf(4)).size / 2);

@@ -29,7 +29,7 @@ storageTest(
     assert.deepEqual(bench.json("cleaner-checkpoint.json"), { cleanedUpTo: 6 });
     await bench.kill(log);
     const again = await bench.takeOver(2, compacting);
-    assert.deepEqual([await offsetsOf(again), again.logStartOffset, again.report.damages], [[3, 4, 5, 6], 0, []]);
+    assert.deepEqual([await offsetsOf(again), again.logStartOffset, again.report.tornTail], [[3, 4, 5, 6], 0, null]);
     await again.relinquish();
   },
 );

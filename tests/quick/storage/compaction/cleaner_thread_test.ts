@@ -73,7 +73,7 @@ storageTest("The cleaner thread runs passes sequentially, with the same result a
     assert.equal((await clean(log)).kind, "cleaned", "a thread that was ended begins anew");
     await log.relinquish();
     const again = await bench.takeOver(2, compacting);
-    assert.deepEqual([(await offsetsOf(again)).slice(0, 5), again.report.damages], [[1, 4, 7, 10, 13], []]);
+    assert.deepEqual([(await offsetsOf(again)).slice(0, 5), again.report.tornTail], [[1, 4, 7, 10, 13], null]);
     await again.relinquish();
   });
 });

@@ -267,7 +267,7 @@ storageTest("A gap between segments is reported, and the records around it stay 
     const outcome = await again.read({ offset, maxBytes: 1, minOneBatch: true, limit: "highWatermark" });
     assert.deepEqual(outcome, { kind: "refused", errorCode: ErrorCode.CORRUPT_MESSAGE });
   }
-  assert.match(bench.messages.at(-1)!, /^synced records are missing.*"firstOffset":2,"endOffset":4/);
+  assert.match(bench.messages.at(-1)!, /^synced records are lost.*0002.log is missing/);
   assert.deepEqual(await offsetsOf(again, 4), [4, 5]);
   await again.relinquish();
 });

@@ -146,6 +146,7 @@ storageTest("DeleteRecords on a deposed leader fails and changes nothing", async
   assert.equal(log.stalled?.kind, "superseded");
   assert.deepEqual(bench.json("manifest.json"), {
     epoch: 2,
+    fingerprintEpoch: 2,
     highWatermark: 1,
     logStartOffset: 0,
     segments: [logFileName(1, 0), logFileName(2, 1)],

@@ -3,6 +3,8 @@
 import assert from "node:assert/strict";
 import { buildBatch } from "../../../../lib/protocol/records/record.ts";
 import type { PartitionLog } from "../../../../lib/storage/partition_log.ts";
+import { acceptLosses, recordedLosses } from "../../../../lib/storage/repair/loss_report.ts";
+import { WITHOUT_BACKUP } from "../../../../lib/storage/repair/repair.ts";
 import { clean, compacting, options } from "../compaction/support.ts";
 import { append, type Bench, endMarker, produce, read, storageTest } from "../support.ts";
 
@@ -59,7 +61,13 @@ storageTest("A rebuild does not treat a transaction with a damaged commit marker
   const marker = Deno.readFileSync(files(".log")[1]);
   Deno.writeFileSync(files(".log")[1], marker.with(-1, marker.at(-1)! ^ 1));
   Deno.writeFileSync(files(".txnindex")[0], new Uint8Array(0));
-  const log = await bench.takeOver(2);
+  const damaged = await bench.takeOver(2, {}, { onSuspect() {} });
+  const request = { offset: 2, maxBytes: 1000, minOneBatch: true, limit: "lastStableOffset" } as const;
+  assert.equal((await damaged.read(request)).kind, "refused", "nothing is derived while the marker may come back");
+  await damaged.heal(WITHOUT_BACKUP);
+  await acceptLosses(bench.disk, bench.folder, await recordedLosses(bench.disk, bench.folder));
+  await damaged.relinquish();
+  const log = await bench.takeOver(3, {}, { healing: WITHOUT_BACKUP });
   assert.deepEqual(await abortedAt(log, 2), [[7, 2]]);
   await log.relinquish();
 });
@@ -77,7 +85,7 @@ storageTest("A handover interrupts the rebuild of a transaction index", async (b
   };
   assert.equal((await log.clean(options)).kind, "interrupted");
   await leaving;
-  assert.equal(reads, 1);
+  assert.equal(reads, 2, "the first segment is recognized, and scanned");
 });
 
 storageTest(
@@ -96,3 +104,15 @@ storageTest(
     await log.relinquish();
   },
 );
+
+storageTest("When all transaction indexes are lost, one pass over the log rebuilds them", async (bench) => {
+  const sequences = Array.from({ length: 40 }, (_, sequence) => sequence);
+  const files = await write(bench, sequences.map((sequence) => [data(7, sequence), endMarker(7, "abort")]));
+  for (const path of files(".txnindex")) Deno.removeSync(path);
+  const log = await bench.takeOver(2);
+  let reads = 0;
+  bench.hooked.hook = (operation, path) => void (reads += Number(operation === "read" && path.endsWith(".log")));
+  for (const sequence of sequences) assert.deepEqual(await abortedAt(log, 2 * sequence), [[7, 2 * sequence]]);
+  assert.ok(reads <= 5 * sequences.length, `${reads} reads`);
+  await log.relinquish();
+});

@@ -200,7 +200,7 @@ storageTest("A producer snapshot past the log's end is ignored, and sequences fo
   await log.relinquish();
   const name = bench.names().find((entry) => entry.endsWith(".log"))!;
   Deno.truncateSync(bench.path(name), Deno.statSync(bench.path(name)).size - 1);
-  Deno.removeSync(bench.path("recovery-checkpoint.json"));
+  for (const name of ["recovery-checkpoint.json", "manifest.json"]) Deno.removeSync(bench.path(name));
   const again = await bench.takeOver(2);
   assert.equal((await produce(again, idempotent(4))).baseOffset, 4);
   await again.relinquish();

@@ -13,13 +13,13 @@ storageTest("A manifest round-trips with its unknown keys", async (bench) => {
 });
 
 storageTest("A checkpoint round-trips; one from another implementation has no epoch", async (bench) => {
-  const checkpoint = { segmentBase: 3, position: 9, highWatermark: 4, leaderEpoch: 2 };
+  const checkpoint = { segmentBase: 3, position: 9, highWatermark: 4, leaderEpoch: 2, replacements: {} };
   await replaceFiles(bench.disk, [checkpointFile(bench.folder, checkpoint)]);
   assert.deepEqual(await readCheckpoint(bench.disk, bench.folder), { kind: "present", value: checkpoint });
   bench.writeJson("recovery-checkpoint.json", { segmentBase: 0, bytePos: 5389, highWatermark: 500 });
   assert.deepEqual(await readCheckpoint(bench.disk, bench.folder), {
     kind: "present",
-    value: { segmentBase: 0, position: 5389, highWatermark: 500, leaderEpoch: null },
+    value: { segmentBase: 0, position: 5389, highWatermark: 500, leaderEpoch: null, replacements: {} },
   });
 });
 
@@ -32,7 +32,7 @@ storageTest("A producer snapshot round-trips; one from another implementation ha
   const read = await readSnapshot(bench.disk, bench.folder);
   assert.deepEqual(read, {
     kind: "present",
-    value: { offset: 14, abortedIn: [5], incompleteBelow: 0, entries: [...state.entries()] },
+    value: { offset: 14, abortedIn: [5], entries: [...state.entries()] },
   });
   bench.writeJson("producer-state.snapshot", { version: 1 });
   assert.deepEqual(await readSnapshot(bench.disk, bench.folder), {

@@ -8,11 +8,11 @@ import { inspectPartition } from "../../../../lib/storage/inspection/partition_i
 import { verifyPartition } from "../../../../lib/storage/inspection/partition_verification.ts";
 import { defaultLogConfig, type LogConfig } from "../../../../lib/storage/log/log_config.ts";
 import { createResources } from "../../../../lib/storage/log/resources.ts";
-import { PartitionLog } from "../../../../lib/storage/partition_log.ts";
 import { forEachSeed } from "../../../support/seeds.ts";
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
+import { takeOverFolder } from "../../../support/take_over.ts";
 import { noSession } from "../../../support/volumes/no_session.ts";
 import { consumeCommitted, ModelHistory } from "./compaction_model.ts";
 
@@ -38,7 +38,7 @@ async function runHistory(seed: number): Promise<{ passes: number; removed: numb
   const resources = createResources({ random, maxOpenHandles: 8 });
   let epoch = 0;
   const takeOver = () =>
-    PartitionLog.takeOver(disk, FOLDER, {
+    takeOverFolder(disk, FOLDER, {
       barrier: noSession,
       leaderEpoch: ++epoch,
       config,
@@ -85,7 +85,7 @@ async function runHistory(seed: number): Promise<{ passes: number; removed: numb
         }
       }
       log = await takeOver();
-      assert.deepEqual(log.report.damages, []);
+      assert.deepEqual([log.report.tornTail, log.lostOffsets], [null, []]);
       await check();
       const sequences = new Map(log.activeProducers().map((entry) => [entry.producerId, entry.window.at(-1)]));
       for (const [id, next] of history.sequences) {

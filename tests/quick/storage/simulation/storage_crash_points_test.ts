@@ -6,7 +6,7 @@
 import assert from "node:assert/strict";
 import { SNAPSHOT_NAME } from "../../../../lib/partition_state.ts";
 import { crc32c } from "../../../../lib/protocol/records/crc32c.ts";
-import { SMALL_SEGMENT_BYTES } from "../../../../lib/storage/segment/segment.ts";
+import { SMALL_SEGMENT_BYTES } from "../../../../lib/storage/segment/file_check.ts";
 import { readManifest } from "../../../../lib/storage/side_files/manifest.ts";
 import { type HandoverStep, relinquishSteps, takeoverSteps } from "../../../../lib/storage/takeover/handover_steps.ts";
 import { readPartitionFolder } from "../../../../lib/storage/takeover/partition_folder.ts";

@@ -8,14 +8,17 @@ import { buildBatch } from "../../../../lib/protocol/records/record.ts";
 import { inlineCleaner } from "../../../../lib/storage/compaction/cleaning_task.ts";
 import { defaultLogConfig, type LogConfig } from "../../../../lib/storage/log/log_config.ts";
 import { PartitionLog } from "../../../../lib/storage/partition_log.ts";
+import { LossError } from "../../../../lib/storage/repair/loss_report.ts";
+import { type HealingOptions, WITHOUT_BACKUP } from "../../../../lib/storage/repair/repair.ts";
 import { replaceFile } from "../../../../lib/volume/disk/atomic_replace.ts";
 import { batchesOf, fetchedRecords } from "../../../support/brokers/wire_broker.ts";
 import { forEachSeed } from "../../../support/seeds.ts";
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
+import { takeOverFolder } from "../../../support/take_over.ts";
 import { noSession } from "../../../support/volumes/no_session.ts";
-import { produce } from "../support.ts";
+import { acceptRecordedLosses, consume, numbers, offsetRange, produce } from "../support.ts";
 
 const FOLDER = "/data";
 const RETENTION_MS = 20_000;
@@ -43,13 +46,14 @@ class DamagedLog {
     };
   }
 
-  takeOver(changes: Partial<LogConfig> = {}): Promise<PartitionLog> {
+  takeOver(changes: Partial<LogConfig> = {}, healing?: HealingOptions): Promise<PartitionLog> {
     if (this.random.chance(0.8)) this.#epoch++;
-    return PartitionLog.takeOver(this.disk, FOLDER, {
+    return takeOverFolder(this.disk, FOLDER, {
       barrier: noSession,
       leaderEpoch: this.#epoch,
       config: { ...this.#config, ...changes },
       clock: this.clock,
+      healing,
     });
   }
 
@@ -154,9 +158,15 @@ seeded("A flipped bit in a base offset loses nothing, through takeovers and comp
 seeded("A flipped bit anywhere in a segment costs at most its batch, and never silently", async (world) => {
   await world.fill({ killed: 0 });
   const { first, end } = await world.flip(world.random.pick([27, Infinity]));
-  const log = await world.takeOver();
+  let log = await world.takeOver().catch((error) => error instanceof LossError ? error : Promise.reject(error));
+  if (log instanceof LossError) {
+    assert.deepEqual(log.losses.flatMap(({ offsets }) => offsets), [offsetRange(first, end)]);
+    await acceptRecordedLosses(world.disk, FOLDER);
+    log = await world.takeOver({}, WITHOUT_BACKUP);
+    const kept = numbers(0, world.model.length).filter((offset) => offset < first || offset >= end);
+    assert.deepEqual(await consume(log), kept.map((offset) => ({ offset, value: String(offset) })));
+  } else assert.deepEqual((await world.unreadable(log)).filter((offset) => offset < first || offset >= end), []);
   assert.equal(log.logEndOffset, world.model.length);
-  assert.deepEqual((await world.unreadable(log)).filter((offset) => offset < first || offset >= end), []);
   await log.relinquish();
 });
 

@@ -14,14 +14,15 @@ import { buildBatch } from "../../../../lib/protocol/records/record.ts";
 import { defaultLogConfig, type LogConfig, relaxedFlush } from "../../../../lib/storage/log/log_config.ts";
 import { createResources, type StorageResources } from "../../../../lib/storage/log/resources.ts";
 import { PartitionLog } from "../../../../lib/storage/partition_log.ts";
-import type { Handover } from "../../../../lib/storage/takeover/found_log.ts";
 import type { StepObserver } from "../../../../lib/storage/takeover/handover_steps.ts";
+import type { Handover } from "../../../../lib/storage/takeover/takeover_input.ts";
 import type { EntriesNeeded } from "../../../../lib/storage/wal/wal_folder.ts";
 import { WriteAheadLog } from "../../../../lib/storage/wal/write_ahead_log.ts";
 import { type Disk, DiskError, ignoreDiskError } from "../../../../lib/volume/disk/disk.ts";
 import type { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
+import { takeOverFolder } from "../../../support/take_over.ts";
 import { HandleRegistry } from "../../../support/volumes/handle_registry.ts";
 import { noSession } from "../../../support/volumes/no_session.ts";
 import { demand, History, type Produced, type Sent } from "./storage_history.ts";
@@ -134,7 +135,7 @@ export class World {
     const disk = this.#flaws.wrapDisk?.(registry) ?? registry;
     const wal = this.#newWal(disk);
     try {
-      log = await PartitionLog.takeOver(disk, PARTITION_FOLDER, {
+      log = await takeOverFolder(disk, PARTITION_FOLDER, {
         barrier: noSession,
         leaderEpoch: this.#epoch,
         config: this.#config,

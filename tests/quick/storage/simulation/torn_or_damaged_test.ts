@@ -2,38 +2,54 @@
 
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
-import { silentLogger } from "../../../../lib/base/observability/logger.ts";
+import type { OffsetRange } from "../../../../lib/base/offset_range.ts";
 import { segmentStem } from "../../../../lib/partition_state.ts";
 import { leaderEpoch, setBaseOffset, setLeaderEpoch } from "../../../../lib/protocol/records/batch.ts";
 import { buildEndTransactionMarker } from "../../../../lib/protocol/records/control.ts";
 import { buildBatch } from "../../../../lib/protocol/records/record.ts";
 import { defaultLogConfig } from "../../../../lib/storage/log/log_config.ts";
 import { PartitionLog } from "../../../../lib/storage/partition_log.ts";
+import { WITHOUT_BACKUP } from "../../../../lib/storage/repair/repair.ts";
 import { replaceFiles } from "../../../../lib/volume/disk/atomic_replace.ts";
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
+import { takeOverFolder } from "../../../support/take_over.ts";
 import { noSession } from "../../../support/volumes/no_session.ts";
-import { append, batchOf, batchOfBytes, numbers, offsetsOf, produce, rangesOf, read } from "../support.ts";
+import {
+  acceptRecordedLosses,
+  append,
+  batchOf,
+  batchOfBytes,
+  numbers,
+  offlineFor,
+  offsetRange,
+  offsetsOf,
+  produce,
+  rangesOf,
+  read,
+} from "../support.ts";
 
 const PATH = `/p/${segmentStem(1, 0)}.log`;
 const SECTOR_BYTES = 512;
 
-/** Writes each list of batches in one commit, crashes, changes the file, and takes the log over twice. */
+function takeOver(disk: SimulatedDisk, leaderEpoch: number): Promise<PartitionLog> {
+  const options = { barrier: noSession, config: defaultLogConfig, healing: WITHOUT_BACKUP };
+  return takeOverFolder(disk, "/p", { ...options, leaderEpoch, clock: new SimulatedClock() });
+}
+
+/**
+ * Writes each list of batches in one commit, crashes, changes the file, and takes the log over twice.
+ * @param lost the offsets for which the partition must stay offline, until their loss is accepted
+ */
 async function recovered(
   commits: readonly Uint8Array[][],
   change: (file: Uint8Array) => Uint8Array,
+  lost?: OffsetRange,
 ): Promise<PartitionLog> {
   const disk = new SimulatedDisk({ random: new SeededRandom(1), syncTurns: 1 });
-  const takeOver = (leaderEpoch: number) =>
-    PartitionLog.takeOver(disk, "/p", {
-      barrier: noSession,
-      leaderEpoch,
-      config: defaultLogConfig,
-      clock: new SimulatedClock(),
-    });
   await disk.makeFolder("/p");
-  const log = await takeOver(1);
+  const log = await takeOver(disk, 1);
   for (const batches of commits) {
     for (const batch of batches) append(log, batch);
     await log.flush();
@@ -41,11 +57,18 @@ async function recovered(
   await log.abandon();
   const bytes = change(await disk.readFile(PATH));
   await replaceFiles(disk, [{ path: PATH, bytes }]);
-  const successor = await takeOver(2);
+  if (lost) {
+    for (const epoch of [2, 3]) assert.deepEqual(await offlineFor(takeOver(disk, epoch)), [lost]);
+    assert.deepEqual(await disk.readFile(PATH), bytes, "nothing is cut off without a person");
+    await acceptRecordedLosses(disk, "/p");
+  }
+  const successor = await takeOver(disk, 4);
   const { sizeBytes } = successor;
   await successor.abandon();
-  const next = await takeOver(3);
-  assert.deepEqual(await disk.readFile(PATH), bytes.subarray(0, sizeBytes), "the file ends where the log does");
+  const next = await takeOver(disk, 5);
+  if (!lost) {
+    assert.deepEqual(await disk.readFile(PATH), bytes.subarray(0, sizeBytes), "the file ends where the log does");
+  }
   return next;
 }
 
@@ -54,8 +77,12 @@ Deno.test("Whichever byte of a synced batch changes, later records keep their of
   for (const perCommit of [1, 4]) {
     const commits = numbers(0, 12 / perCommit).map(() => numbers(0, perCommit).map(() => batchOf(1)));
     for (const at of numbers(5 * length, length)) {
-      const log = await recovered(commits, (file) => file.with(at, file[at] ^ 0x10));
-      assert.deepEqual([log.logEndOffset, await offsetsOf(log, 6)], [12, numbers(6, 6)], `byte ${at % length}`);
+      // The checksum covers neither the base offset, which recovery corrects, nor the leader epoch.
+      const isHarmless = at % length < 8 || (at % length >= 12 && at % length < 16);
+      const lost = isHarmless ? undefined : offsetRange(5, 6);
+      const log = await recovered(commits, (file) => file.with(at, file[at] ^ 0x10), lost);
+      const kept = numbers(0, 12).filter((offset) => isHarmless || offset !== 5);
+      assert.deepEqual([log.logEndOffset, await offsetsOf(log)], [12, kept], `byte ${at % length}`);
     }
   }
 });
@@ -63,18 +90,15 @@ Deno.test("Whichever byte of a synced batch changes, later records keep their of
 Deno.test("A batch that recovery found damaged is not served, even by a later leader", async () => {
   const { length } = batchOf(1);
   const at = 3 * length - 2;
-  const log = await recovered(numbers(0, 5).map(() => [batchOf(1)]), (file) => file.with(at, file[at] ^ 0x10));
-  assert.equal((await read(log)).bytes.length, 2 * length);
-  assert.deepEqual(
-    await log.read({ offset: 2, maxBytes: 1 << 20, minOneBatch: true, limit: "highWatermark" }),
-    { kind: "refused", errorCode: ErrorCode.CORRUPT_MESSAGE },
-  );
+  const commits = numbers(0, 5).map(() => [batchOf(1)]);
+  const log = await recovered(commits, (file) => file.with(at, file[at] ^ 0x10), offsetRange(2, 3));
+  assert.deepEqual([await offsetsOf(log), await offsetsOf(log, 2)], [[0, 1, 3, 4], [3, 4]]);
 });
 
 Deno.test("Log recovery keeps the synced batches that follow a zeroed sector", async () => {
   const commits = numbers(0, 4).map(() => [batchOfBytes(600)]);
-  const log = await recovered(commits, (file) => file.fill(0, SECTOR_BYTES, 2 * SECTOR_BYTES));
-  assert.deepEqual(await offsetsOf(log, 2), [2, 3]);
+  const log = await recovered(commits, (file) => file.fill(0, SECTOR_BYTES, 2 * SECTOR_BYTES), offsetRange(0, 2));
+  assert.deepEqual(await offsetsOf(log), [2, 3]);
 });
 
 Deno.test("Log recovery truncates a torn last write before its first missing sector", async () => {
@@ -113,7 +137,11 @@ Deno.test("A transaction with a damaged marker does not get the outcome of its p
   ];
   const batches = [batchOf(1), ...transaction(0, "abort"), ...transaction(1, "commit")];
   const at = batches[0].length + batches[1].length + 75;
-  const log = await recovered(batches.map((batch) => [batch]), (file) => file.with(at, file[at] ^ 0x10));
+  const log = await recovered(
+    batches.map((batch) => [batch]),
+    (file) => file.with(at, file[at] ^ 0x10),
+    offsetRange(2, 3),
+  );
   const committed = async (offset: number) => {
     const outcome = await log.read({ offset, maxBytes: 1 << 20, minOneBatch: true, limit: "lastStableOffset" });
     return outcome.kind === "refused" ? outcome.errorCode : rangesOf(outcome.bytes);
@@ -127,29 +155,21 @@ Deno.test("A transaction with a damaged marker does not get the outcome of its p
 Deno.test("The loss of a dead leader's segment is reported, and its offsets are not used again", async () => {
   for (const leaders of [1, 2]) {
     const disk = new SimulatedDisk({ random: new SeededRandom(1), syncTurns: 1 });
-    const errors: string[] = [];
-    const logger = { ...silentLogger, error: (message: string) => void errors.push(message) };
-    const takeOver = (leaderEpoch: number) =>
-      PartitionLog.takeOver(disk, "/p", {
-        barrier: noSession,
-        leaderEpoch,
-        logger,
-        config: defaultLogConfig,
-        clock: new SimulatedClock(),
-      });
     await disk.makeFolder("/p");
     for (const epoch of numbers(0, leaders)) {
-      const log = await takeOver(epoch);
+      const log = await takeOver(disk, epoch);
       for (const _ of numbers(0, 20)) await produce(log, batchOf(1));
       await log.abandon();
     }
     const path = `/p/${segmentStem(leaders - 1, (leaders - 1) * 20)}.log`;
     await disk.remove(path);
-    const log = await takeOver(leaders);
-    const { logEndOffset } = log;
-    assert.deepEqual([errors.at(-1), logEndOffset >= leaders * 20], ["synced records are missing", true]);
-    await produce(log, batchOf(1));
+    const kept = numbers(0, (leaders - 1) * 20);
+    assert.deepEqual(await offlineFor(takeOver(disk, leaders)), [offsetRange(kept.length, Infinity)]);
+    await acceptRecordedLosses(disk, "/p");
+    const log = await takeOver(disk, leaders);
+    const { baseOffset } = await produce(log, batchOf(1));
+    assert.ok(baseOffset >= leaders * 20);
     await log.relinquish();
-    assert.deepEqual(await offsetsOf(await takeOver(leaders + 1), logEndOffset), [logEndOffset]);
+    assert.deepEqual(await offsetsOf(await takeOver(disk, leaders + 1)), [...kept, baseOffset]);
   }
 });

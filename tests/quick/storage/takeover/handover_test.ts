@@ -7,8 +7,9 @@ import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { logFileName, segmentStem } from "../../../../lib/partition_state.ts";
 import { defaultLogConfig } from "../../../../lib/storage/log/log_config.ts";
 import { PartitionLog } from "../../../../lib/storage/partition_log.ts";
-import type { Handover } from "../../../../lib/storage/takeover/found_log.ts";
+import type { Handover } from "../../../../lib/storage/takeover/takeover_input.ts";
 import type { Disk } from "../../../../lib/volume/disk/disk.ts";
+import { takeOverFolder } from "../../../support/take_over.ts";
 import { intercept } from "../../../support/volumes/intercept.ts";
 import { noSession } from "../../../support/volumes/no_session.ts";
 import {
@@ -19,6 +20,8 @@ import {
   damage,
   failing,
   numbers,
+  offlineFor,
+  offsetRange,
   offsetsOf,
   produce,
   storageTest,
@@ -65,7 +68,7 @@ class SyncCounter {
 
 function takeOver(bench: Bench, disk: Disk, leaderEpoch: number, handover?: Handover): Promise<PartitionLog> {
   const { folder, clock } = bench;
-  return PartitionLog.takeOver(disk, folder, {
+  return takeOverFolder(disk, folder, {
     barrier: noSession,
     leaderEpoch,
     config: defaultLogConfig,
@@ -117,6 +120,7 @@ storageTest("A relinquish accepts appends until it closes, and its side files co
   await relinquishing;
   assert.deepEqual(bench.json("manifest.json"), {
     epoch: 0,
+    fingerprintEpoch: 0,
     highWatermark: 6,
     logStartOffset: 0,
     segments: [logFileName(0, 0)],
@@ -130,6 +134,7 @@ storageTest("A takeover needs no side files of a handover, which 0.4.0 does not 
   const second = await bench.takeOver(1, {}, { handover: { syncedOffset: 5 } });
   assert.deepEqual(bench.json("manifest.json"), {
     epoch: 1,
+    fingerprintEpoch: 1,
     highWatermark: 5,
     logStartOffset: 0,
     segments: [logFileName(0, 0), logFileName(1, 5)],
@@ -227,14 +232,14 @@ storageTest("A takeover opens only the segments that were not sealed at the hand
 });
 
 storageTest(
-  "After the handover of an idle log with many segments, the new leader opens only the last two",
+  "After the handover of an idle log with many segments, the new leader opens only the last one",
   async (bench) => {
     const first = await bench.takeOver(0, { segmentBytes: 300 });
     for (let i = 0; i < 20; i++) await produce(first, batchOfBytes(200));
     await first.relinquish();
     const idle = await bench.takeOver(1);
     const [third, opened] = await succeed(bench, idle);
-    assert.deepEqual([opened, third.sizeBytes], [[segmentStem(0, 19), segmentStem(1, 20)], first.sizeBytes]);
+    assert.deepEqual([opened, third.sizeBytes], [[segmentStem(1, 20)], first.sizeBytes]);
     await third.relinquish();
   },
 );
@@ -264,8 +269,10 @@ storageTest("A corrupt batch after the checkpoint does not lose the records that
   await produce(first, batchOf(1));
   await bench.kill(first);
   damage(bench.path(`${segmentStem(0, 0)}.log`), position);
-  const second = await bench.takeOver(1, {}, { handover: { syncedOffset: first.durableOffset } });
-  assert.deepEqual([second.report.damages.map(({ repair }) => repair), await offsetsOf(second, 5)], [["leave"], [5]]);
+  const handover = { syncedOffset: first.durableOffset };
+  assert.deepEqual(await offlineFor(bench.takeOver(1, {}, { handover })), [offsetRange(3, 5)]);
+  const second = await bench.takeOverAccepting(2);
+  assert.deepEqual([await offsetsOf(second), second.logEndOffset], [[0, 1, 2, 5], 6]);
   await second.relinquish();
 });
 

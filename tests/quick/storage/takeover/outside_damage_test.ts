@@ -3,13 +3,17 @@
 import assert from "node:assert/strict";
 import { logFileName } from "../../../../lib/partition_state.ts";
 import { HEADER_BYTES } from "../../../../lib/protocol/records/batch.ts";
+import { LossError } from "../../../../lib/storage/repair/loss_report.ts";
 import {
   batchOf,
   type Bench,
   damage,
   endMarker,
   failing,
+  lossErrorOf,
   numbers,
+  offlineFor,
+  offsetRange,
   offsetsOf,
   produce,
   read,
@@ -48,7 +52,7 @@ storageTest("A corrupt producer snapshot does not hold back the last stable offs
 });
 
 storageTest(
-  "A lost last segment is reported, keeps its offsets, and is served again if it is put back",
+  "A lost last segment keeps its partition offline, and is served again if it is put back",
   async (bench) => {
     const log = await bench.takeOver(1);
     await produce(log, batchOf(3));
@@ -60,8 +64,9 @@ storageTest(
     const lost = bench.names().filter((name) => name.endsWith(".log")).slice(1).map((name) => bench.path(name));
     const contents = lost.map((path) => Deno.readFileSync(path));
     for (const path of lost) Deno.removeSync(path);
-    await (await bench.takeOver(2)).relinquish();
-    assert.match(bench.messages.join(), /synced records are missing .*"firstOffset":3,"endOffset":6/);
+    const { message, losses } = await lossErrorOf(bench.takeOver(2));
+    assert.deepEqual(losses.flatMap(({ offsets }) => offsets), [offsetRange(3, 5), offsetRange(5, 6)]);
+    for (const baseOffset of [3, 5]) assert.ok(message.includes(`${logFileName(1, baseOffset)} is missing`), message);
     lost.forEach((path, at) => Deno.writeFileSync(path, contents[at]));
     const restored = await bench.takeOver(3);
     assert.deepEqual(await offsetsOf(restored), [0, 1, 2, 3, 4, 5]);
@@ -69,7 +74,7 @@ storageTest(
   },
 );
 
-for (const [ending, endOffset] of [["a clean stop", 6], ["a crash", 5 + 2 ** 31]] as const) {
+for (const [ending, endOffset] of [["a clean stop", 6], ["a crash", Infinity]] as const) {
   storageTest(`The loss of all segments after ${ending} is reported`, async (bench) => {
     const log = await bench.takeOver(1);
     await produce(log, batchOf(5));
@@ -77,8 +82,11 @@ for (const [ending, endOffset] of [["a clean stop", 6], ["a crash", 5 + 2 ** 31]
     await produce(log, batchOf(1));
     await (ending === "a crash" ? bench.kill(log) : log.relinquish());
     for (const name of bench.names()) if (name.endsWith(".log")) Deno.removeSync(bench.path(name));
-    await (await bench.takeOver(2)).relinquish();
-    assert.ok(bench.messages.join().includes(`"firstOffset":0,"endOffset":${endOffset}`), bench.messages.join());
+    assert.deepEqual(await offlineFor(bench.takeOver(2)), [offsetRange(0, endOffset)]);
+    const next = await bench.takeOverAccepting(3);
+    const { baseOffset } = await produce(next, batchOf(1));
+    assert.deepEqual([baseOffset, await offsetsOf(next)], [ending === "a crash" ? 5 + 2 ** 31 : 6, [baseOffset]]);
+    await next.relinquish();
   });
 }
 
@@ -97,9 +105,10 @@ for (const [ending, epoch] of [["a clean stop", 2], ["a crash", 2], ["a clean st
       bench.hooked.hook = failing("readFile", /./);
       await assert.rejects(bench.takeOver(3));
       bench.hooked.hook = () => {};
-      const third = await bench.takeOver(3);
-      assert.match(bench.messages.join(), /synced records are missing .*"firstOffset":20/);
+      assert.deepEqual(await offlineFor(bench.takeOver(3)), [offsetRange(20, Infinity)]);
+      const third = await bench.takeOverAccepting(3);
       assert.ok(third.logEndOffset >= 40);
+      assert.deepEqual(await offsetsOf(third), numbers(0, 20));
       await third.relinquish();
     },
   );
@@ -112,8 +121,10 @@ storageTest("The loss of the oldest segment is reported before the log has a che
     await bench.kill(log);
   }
   Deno.removeSync(bench.path(logFileName(1, 0)));
-  await (await bench.takeOver(3)).relinquish();
-  assert.match(bench.messages.join(), /synced records are missing .*"firstOffset":0,"endOffset":20/);
+  assert.deepEqual(await offlineFor(bench.takeOver(3)), [offsetRange(0, 20)]);
+  const log = await bench.takeOverAccepting(4);
+  assert.deepEqual(await offsetsOf(log), numbers(20, 20));
+  await log.relinquish();
 });
 
 storageTest("A takeover asks for healing if the segment of the checkpoint is lost", async (bench) => {
@@ -139,7 +150,11 @@ storageTest("No flipped bit in a header before the checkpoint hides an abort tha
     await produce(log, endMarker(7, "abort"));
     await log.abandon();
     damage(bench.path(logFileName(1, 0)), position);
-    const next = await bench.takeOver(2);
+    const next = await bench.takeOver(2).catch((error) => {
+      assert.ok(error instanceof LossError, error);
+      assert.deepEqual(error.losses.flatMap(({ offsets }) => offsets), [offsetRange(0, 2)], `byte ${position}`);
+      return bench.takeOverAccepting(2);
+    });
     const { abortedTransactions, release } = await read(next, { offset: 4, limit: "lastStableOffset" });
     release();
     assert.deepEqual(abortedTransactions, [{ producerId: 7, firstOffset: 4 }], `byte ${position}`);

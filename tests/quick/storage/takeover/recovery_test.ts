@@ -1,30 +1,45 @@
 import assert from "node:assert/strict";
-import {
-  type Damage,
-  describeDamage,
-  extentOf,
-  type Repair,
-  repairOf,
-} from "../../../../lib/storage/takeover/recovery.ts";
+import { concatenate } from "../../../../lib/protocol/records/concatenate.ts";
+import { wholeSegment } from "../../../../lib/storage/segment/record_check.ts";
+import { scanToEnd } from "../../../../lib/storage/segment/torn_tail.ts";
+import { extentOf } from "../../../../lib/storage/takeover/recovery.ts";
+import { batchOf } from "../support.ts";
 
-Deno.test("Log recovery truncates at unsynced damage, but never at synced damage that has data after it", () => {
-  const answers: Record<Repair, number> = { cut: 0, "cut-aside": 0, leave: 0 };
-  for (const durable of [true, false]) {
-    for (const behind of ["batch", "nested", "zeros", "junk", "nothing"] as const) {
-      for (const isSealed of [true, false]) {
-        const damage: Damage = { durable, behind, isSealed };
-        const repair = repairOf(damage);
-        answers[repair]++;
-        const dataBehind = behind === "batch" || isSealed;
-        // Data that may have been acknowledged is never cut off; nothing that could be of use is destroyed.
-        if (durable && dataBehind) assert.equal(repair, "leave", JSON.stringify(damage));
-        if (repair === "cut") assert.ok(!durable && !dataBehind && behind !== "nested", JSON.stringify(damage));
-        // What was never synced leaves no hole in front of acknowledged records.
-        if (!durable) assert.notEqual(repair, "leave", JSON.stringify(damage));
-      }
+Deno.test("Log recovery truncates at unsynced damage, but never at synced damage that has data after it", async () => {
+  // No batch has the segment's epoch, so only `syncedOffset` says what was synced.
+  const [first, second, third] = [0, 1, 2].map((baseOffset) => batchOf(1, { baseOffset, leaderEpoch: 0 }));
+  const corrupt = second.with(-1, second.at(-1)! ^ 1);
+  const tails = {
+    batch: concatenate([corrupt, third]),
+    zeros: new Uint8Array(500),
+    junk: new Uint8Array(500).fill(0x5a),
+    nothing: second.subarray(0, -3),
+  };
+  for (const [behind, rest] of Object.entries(tails)) {
+    for (const isSynced of [true, false]) {
+      const bytes = concatenate([first, rest]);
+      const read = (position: number, into: Uint8Array) => {
+        const part = bytes.subarray(position, position + into.length);
+        into.set(part);
+        return Promise.resolve(part.length);
+      };
+      const range = {
+        ...wholeSegment({ baseOffset: 0, endOffset: Infinity }, bytes.length),
+        verify: "checksums",
+      } as const;
+      const evidence = { epoch: 1, syncedOffset: isSynced ? 2 : 1 };
+      const { gapOffset, nextOffset, tail } = await scanToEnd({ read }, range, evidence, () => {});
+      // What may have been acknowledged, or may be of use, is never destroyed.
+      const cut = {
+        position: first.length,
+        offset: 1,
+        bytes: rest.length,
+        isWorthKeeping: isSynced || behind === "batch",
+      };
+      const expected = isSynced && behind === "batch" ? [1, 3, null] : [null, 1, cut];
+      assert.deepEqual([gapOffset, nextOffset, tail], expected, `${behind}, synced: ${isSynced}`);
     }
   }
-  assert.deepEqual(answers, { cut: 3, "cut-aside": 11, leave: 6 });
 });
 
 const manifest = { logStartOffset: 0, highWatermark: 1500 };
@@ -57,22 +72,4 @@ Deno.test("extentOf empties a log whose start is past all batches", () => {
     logEndOffset: 40,
     because: "start-past-data",
   });
-});
-
-Deno.test("describeDamage reports the position, the size and the repair", () => {
-  const damage = {
-    durable: true,
-    behind: "batch",
-    isSealed: false,
-    segment: "s",
-    position: 7,
-    bytes: 9,
-    offset: 3,
-  } as const;
-  assert.equal(
-    describeDamage({ ...damage, repair: "leave" }),
-    "left 9 corrupt bytes in s.log at byte 7 (offset 3): valid records follow",
-  );
-  assert.match(describeDamage({ ...damage, repair: "cut" }), /^dropped 9 bytes of an unfinished write from s\.log/);
-  assert.match(describeDamage({ ...damage, repair: "cut-aside" }), /saved a copy$/);
 });

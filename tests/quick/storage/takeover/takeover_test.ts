@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { sizeInBytes } from "../../../../lib/protocol/records/batch.ts";
 import { defaultLogConfig } from "../../../../lib/storage/log/log_config.ts";
-import { PartitionLog } from "../../../../lib/storage/partition_log.ts";
 import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { FencedError } from "../../../../lib/volume/fence.ts";
 import { CachingDisk } from "../../../support/simulation/caching_disk.ts";
+import { takeOverFolder } from "../../../support/take_over.ts";
 import { noSession } from "../../../support/volumes/no_session.ts";
 import {
   append,
@@ -16,6 +16,8 @@ import {
   damage,
   failing,
   numbers,
+  offlineFor,
+  offsetRange,
   offsetsOf,
   produce,
   storageTest,
@@ -63,7 +65,9 @@ storageTest("A torn last batch is discarded, and offsets continue without a gap"
   truncateBy(bench.path(name), 7);
   const log = await bench.takeOver(2);
   assert.equal(log.logEndOffset, 9);
-  assert.deepEqual(log.report.damages.map((found) => found.repair), ["cut"]);
+  const { length } = batchOf(1);
+  assert.deepEqual(log.report.tornTail, { position: 9 * length, offset: 9, bytes: length - 7, isWorthKeeping: false });
+  assert.ok(bench.messages.join().includes(`dropped ${length - 7} bytes of an unfinished write from ${name} at byte`));
   assert.equal((await produce(log, batchOf(1))).baseOffset, 9);
   await bench.kill(log);
   const again = await bench.takeOver(3);
@@ -92,7 +96,7 @@ storageTest("A zero-filled tail is cut off", async (bench) => {
   const name = await killedLog(bench, 4);
   addTo(bench.path(name), new Uint8Array(100_000));
   const log = await bench.takeOver(2);
-  assert.deepEqual([log.logEndOffset, log.report.damages[0].behind], [4, "zeros"]);
+  assert.deepEqual([log.logEndOffset, log.report.tornTail?.bytes], [4, 100_000]);
   assert.ok(!bench.names().some((entry) => entry.includes("cut")));
   await log.relinquish();
 });
@@ -137,16 +141,14 @@ storageTest("Every acknowledged record is present exactly once after a kill", as
 });
 
 storageTest(
-  "With empty segments, the log is empty and continues at the offset in the side files",
+  "With only an empty segment, the log is empty and continues at the offset in the side files",
   async (bench) => {
-    for (const base of [0, 700]) Deno.writeFileSync(bench.path(segmentName(0, base)), new Uint8Array(0));
+    Deno.writeFileSync(bench.path(segmentName(0, 700)), new Uint8Array(0));
     bench.writeJson("manifest.json", { epoch: 0, highWatermark: 1500, logStartOffset: 0 });
     const log = await bench.takeOver(1);
     assert.deepEqual([log.logStartOffset, log.highWatermark, log.logEndOffset], [1500, 1500, 1500]);
     await log.tidy();
     assert.deepEqual(bench.names().filter((entry) => entry.endsWith(".log")), [
-      segmentName(0, 0),
-      segmentName(0, 700),
       segmentName(1, 1500),
     ]);
     assert.equal((await produce(log, batchOf(1))).baseOffset, 1500);
@@ -157,12 +159,38 @@ storageTest(
   },
 );
 
-storageTest("A new leader reports records missing below the stored high watermark", async (bench) => {
+storageTest(
+  "An emptied segment before another is a loss, and a higher offset in another program's manifest is logged",
+  async (bench) => {
+    for (const base of [0, 700]) Deno.writeFileSync(bench.path(segmentName(0, base)), new Uint8Array(0));
+    bench.writeJson("manifest.json", { epoch: 0, highWatermark: 1500, logStartOffset: 0 });
+    assert.deepEqual(await offlineFor(bench.takeOver(1)), [offsetRange(0, 700)]);
+    const log = await bench.takeOverAccepting(1);
+    assert.match(bench.messages.join(), /another program has recorded offsets .*"claimedOffset":1500/);
+    assert.equal((await produce(log, batchOf(1))).baseOffset, 700);
+    await bench.kill(log);
+    const again = await bench.takeOver(2);
+    assert.deepEqual(await offsetsOf(again), [700]);
+    await again.relinquish();
+  },
+);
+
+storageTest("A partition stays offline if records are missing below the stored high watermark", async (bench) => {
+  const name = await killedLog(bench, 10);
+  bench.writeJson("manifest.json", { epoch: 1, highWatermark: 1500, logStartOffset: 0, segments: [name] });
+  assert.deepEqual(await offlineFor(bench.takeOver(2)), [offsetRange(10, Infinity)]);
+  const log = await bench.takeOverAccepting(3);
+  const { baseOffset } = await produce(log, batchOf(1));
+  assert.ok(baseOffset >= 1500, "no offset is used again");
+  assert.deepEqual(await offsetsOf(log), [...numbers(0, 10), baseOffset]);
+  await log.relinquish();
+});
+
+storageTest("Another implementation's high watermark beyond the segments is no loss", async (bench) => {
   await killedLog(bench, 10);
   bench.writeJson("manifest.json", { epoch: 1, highWatermark: 1500, logStartOffset: 0 });
   const log = await bench.takeOver(2);
-  assert.deepEqual([log.logStartOffset, log.highWatermark], [0, 10]);
-  assert.match(bench.messages.join(), /records are missing .*"endOffset":1500/);
+  assert.deepEqual([log.highWatermark, log.lostOffsets, await offsetsOf(log)], [10, [], numbers(0, 10)]);
   await log.relinquish();
 });
 
@@ -181,6 +209,7 @@ storageTest("Unknown keys of the manifest are preserved", async (bench) => {
   await log.relinquish();
   assert.deepEqual(bench.json("manifest.json"), {
     epoch: 2,
+    fingerprintEpoch: 2,
     highWatermark: 1,
     logStartOffset: 0,
     segments: [segmentName(2, 0)],
@@ -212,7 +241,7 @@ for (const [what, checkpoint] of Object.entries(checkpoints)) {
     bench.writeJson("recovery-checkpoint.json", checkpoint);
     const log = await bench.takeOver(2);
     assert.equal(log.highWatermark, 10);
-    assert.deepEqual(log.report.damages, []);
+    assert.deepEqual([log.report.tornTail, log.lostOffsets], [null, []]);
     assert.deepEqual(await offsetsOf(log), numbers(0, 10));
     await log.relinquish();
   });
@@ -253,8 +282,8 @@ storageTest(
     damage(path, position + 70);
     const log = await bench.takeOver(2);
     assert.equal(log.logEndOffset, 6);
-    const [found] = log.report.damages;
-    assert.deepEqual([found.repair, found.behind, found.position, found.offset], ["cut-aside", "batch", position, 6]);
+    assert.deepEqual(log.report.tornTail, { position, offset: 6, bytes: tail.length, isWorthKeeping: true });
+    assert.ok(bench.messages.join().includes(`from ${name} at byte ${position} (offset 6) and saved a copy`));
     assert.equal(log.sizeBytes, position);
     const aside = Deno.readFileSync(bench.path(`${name}.cut-2`));
     assert.equal(aside.byteLength, tail.byteLength);
@@ -268,10 +297,11 @@ storageTest(
 );
 
 storageTest(
-  "Damage below the checkpoint is left in place: its offsets are rejected, and the rest is served",
+  "Damage in an older segment is left in place: its offsets are rejected, and the rest is served",
   async (bench) => {
     const log = await bench.takeOver(1);
     for (let i = 0; i < 10; i++) await produce(log, batchOf(1));
+    await log.roll();
     await log.relinquish();
     const path = bench.path(segmentName(1, 0));
     // The magic byte: a reader of headers meets it too.
@@ -291,18 +321,33 @@ storageTest(
 );
 
 storageTest(
-  "Damage below the manifest's high watermark is left in place, because acknowledged records follow it",
+  "Damage that a takeover meets below the checkpoint in the last segment costs only its batch",
+  async (bench) => {
+    const log = await bench.takeOver(1);
+    for (let i = 0; i < 10; i++) await produce(log, batchOf(1));
+    await log.relinquish();
+    const path = bench.path(segmentName(1, 0));
+    damage(path, positionOf(path, 6) + 16);
+    assert.deepEqual(await offlineFor(bench.takeOver(2)), [offsetRange(6, 7)]);
+    const again = await bench.takeOverAccepting(3);
+    await produce(again, batchOf(1));
+    assert.deepEqual(await offsetsOf(again), [...numbers(0, 6), 7, 8, 9, 10]);
+    await again.relinquish();
+  },
+);
+
+storageTest(
+  "Damage below the manifest's high watermark is a loss, and the acknowledged records after it are kept",
   async (bench) => {
     const name = await killedLog(bench, 10);
     const path = bench.path(name);
     damage(path, positionOf(path, 6) + 70);
     bench.writeJson("manifest.json", { epoch: 1, highWatermark: 10, logStartOffset: 0 });
-    const log = await bench.takeOver(2);
-    assert.equal(log.logEndOffset, 10);
-    assert.deepEqual(log.report.damages.map((found) => found.repair), ["leave"]);
-    const outcome = await log.read({ offset: 6, maxBytes: 1000, minOneBatch: true, limit: "highWatermark" });
-    assert.equal(outcome.kind === "refused" && outcome.errorCode, ErrorCode.CORRUPT_MESSAGE);
-    assert.deepEqual(await offsetsOf(log, 7), [7, 8, 9]);
+    const damaged = Deno.readFileSync(path);
+    assert.deepEqual(await offlineFor(bench.takeOver(2)), [offsetRange(6, 7)]);
+    assert.deepEqual(Deno.readFileSync(path), damaged);
+    const log = await bench.takeOverAccepting(3);
+    assert.deepEqual([log.logEndOffset, await offsetsOf(log)], [10, [...numbers(0, 6), 7, 8, 9]]);
     await log.relinquish();
   },
 );
@@ -447,20 +492,32 @@ storageTest("A takeover scans and syncs a segment through one handle, and fails 
   await again.relinquish();
 });
 
-storageTest("Recovery without a checkpoint keeps the segments that follow a truncated one", async (bench) => {
-  const log = await bench.takeOver(1, { segmentBytes: 300 });
-  for (let i = 0; i < 6; i++) await produce(log, batchOf(1));
-  await bench.kill(log);
-  const [first, second] = bench.names().filter((name) => name.endsWith(".log"));
-  assert.ok(second !== undefined);
-  truncateBy(bench.path(first), 1);
-  Deno.removeSync(bench.path("recovery-checkpoint.json"));
-  const again = await bench.takeOver(1, { segmentBytes: 300 });
-  assert.deepEqual(again.report.damages.map(({ repair, offset }) => [repair, offset]), [["leave", 3]]);
-  assert.equal((await produce(again, batchOf(1))).baseOffset, 6);
-  assert.deepEqual(await offsetsOf(again, 4), [4, 5, 6]);
-  await again.relinquish();
-});
+for (const lost of [["recovery-checkpoint.json"], ["recovery-checkpoint.json", "producer-state.snapshot"]]) {
+  storageTest(
+    `Recovery without ${lost.join(" and ")} keeps the segments that follow a truncated one`,
+    async (bench) => {
+      const log = await bench.takeOver(1, { segmentBytes: 300 });
+      for (let i = 0; i < 6; i++) await produce(log, batchOf(1));
+      await bench.kill(log);
+      const [first, second] = bench.names().filter((name) => name.endsWith(".log"));
+      assert.ok(second !== undefined);
+      truncateBy(bench.path(first), 1);
+      for (const name of lost) Deno.removeSync(bench.path(name));
+      // Only the rebuild of the producer state needs the first segment.
+      if (lost.includes("producer-state.snapshot")) {
+        assert.deepEqual(await offlineFor(bench.takeOver(1)), [offsetRange(3, 4)]);
+      } else {
+        const damaged = await bench.takeOver(1);
+        assert.deepEqual([damaged.lostOffsets, await offsetsOf(damaged, 4)], [[offsetRange(3, 4)], [4, 5]]);
+        await damaged.relinquish();
+      }
+      const again = await bench.takeOverAccepting(1, { segmentBytes: 300 });
+      assert.equal((await produce(again, batchOf(1))).baseOffset, 6);
+      assert.deepEqual(await offsetsOf(again), [0, 1, 2, 4, 5, 6]);
+      await again.relinquish();
+    },
+  );
+}
 
 storageTest("A takeover that crashes at any operation is completed by the next one", async (bench) => {
   const name = await killedInOneWrite(bench, 6);
@@ -524,10 +581,14 @@ storageTest("The scan of a takeover changes no file, even without a checkpoint a
   await log.relinquish();
   for (const name of bench.names()) if (!name.endsWith(".log")) Deno.removeSync(bench.path(name));
   const operationsOf = new Map<string, string[]>();
+  bench.hooked.operations.length = 0;
   const next = await bench.takeOver(2, {}, {
     onStep: (step) => operationsOf.set(step, bench.hooked.operations.splice(0)),
   });
-  assert.deepEqual(operationsOf.get("log scanned")!.filter((one) => !/^(open-read|read|stat)/.test(one)), []);
+  assert.deepEqual(
+    operationsOf.get("log scanned")!.filter((one) => !/^(open-read|read|stat|list|makeFolder \.owner)/.test(one)),
+    [],
+  );
   await next.relinquish();
 });
 
@@ -562,7 +623,7 @@ storageTest("A takeover of an empty partition needs three syncs", async (bench) 
     }
   }
   const again = await bench.takeOver(4);
-  assert.deepEqual([again.logStartOffset, again.logEndOffset, again.report.damages], [0, 1, []]);
+  assert.deepEqual([again.logStartOffset, again.logEndOffset, again.report.tornTail], [0, 1, null]);
   await again.relinquish();
 });
 
@@ -577,10 +638,10 @@ for (const [first, next, logStartOffset] of [[0, 0, 0], [0, 0, 1], [0, 1, 0], [0
     await produce(log, batchOf(1));
     await bench.kill(log);
     const options = { leaderEpoch: next, config: defaultLogConfig, clock: bench.clock };
-    const taking = PartitionLog.takeOver(caching, bench.folder, { ...options, barrier: noSession });
+    const taking = takeOverFolder(caching, bench.folder, { ...options, barrier: noSession });
     if (next < first) await assert.rejects(taking, /already has epoch 1/);
     const found = await (next < first ? bench.takeOver(2) : taking);
-    assert.deepEqual([found.logStartOffset, found.logEndOffset, found.report.damages], [logStartOffset, 2, []]);
+    assert.deepEqual([found.logStartOffset, found.logEndOffset, found.report.tornTail], [logStartOffset, 2, null]);
     await bench.kill(found);
   });
 }

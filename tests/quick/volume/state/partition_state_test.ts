@@ -172,7 +172,7 @@ Deno.test("An empty folder is a partition without segments", () => {
     cutAside: [],
     temporaries: [],
     walPointers: [],
-    awaitedWals: [],
+    legacyLosses: [],
     foreign: [],
   });
 });

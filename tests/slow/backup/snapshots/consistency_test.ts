@@ -10,7 +10,6 @@ import { sleep } from "../../../../lib/base/clock.ts";
 import { isRefusal } from "../../../../lib/base/errors.ts";
 import { refusalOfFailure } from "../../../../lib/broker/backup/snapshots/failures.ts";
 import { defaultLogConfig } from "../../../../lib/storage/log/log_config.ts";
-import { PartitionLog } from "../../../../lib/storage/partition_log.ts";
 import { TransactionCluster } from "../../../quick/coordinator/simulation/transactions/transaction_cluster.ts";
 import {
   type Attempt,
@@ -18,6 +17,7 @@ import {
 } from "../../../quick/coordinator/simulation/transactions/transaction_rules.ts";
 import { forEachSeed, isReplay, seeds } from "../../../support/seeds.ts";
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
+import { takeOverFolder } from "../../../support/take_over.ts";
 import { noSession } from "../../../support/volumes/no_session.ts";
 
 const SEEDS = 15;
@@ -34,7 +34,7 @@ function check(cluster: TransactionCluster, { id, topics: [topic] }: Snapshot, a
       attempts: cluster.attempts.map((attempt) => ({ ...attempt, acknowledged: acknowledged.has(attempt) })),
       partitions: topic.partitionCount,
       logOf: (index) =>
-        PartitionLog.takeOver(disk, `data/${id}/${index}`, {
+        takeOverFolder(disk, `data/${id}/${index}`, {
           barrier: noSession,
           clock,
           config: defaultLogConfig,

@@ -9,6 +9,7 @@ import { damage } from "../../../quick/storage/support.ts";
 import { withCluster } from "../../../support/brokers/cluster_case.ts";
 import type { TestCluster } from "../../../support/brokers/cluster_load.ts";
 import { fetchedValues } from "../../../support/brokers/wire_broker.ts";
+import { adminText } from "../../../support/processes/admin.ts";
 import { until } from "../../../support/processes/broker_process.ts";
 import { run } from "../../../support/processes/command_line.ts";
 import { ask, healthPortOf } from "../../../support/processes/health_checks.ts";
@@ -77,7 +78,7 @@ troubleTest("Emptied control files are rebuilt at startup, or need kaas repair i
   });
 });
 
-troubleTest("After SIGKILL, a corrupt batch gets CORRUPT_MESSAGE, and later records are served", true, async () => {
+troubleTest("After SIGKILL, a corrupt batch keeps its partition offline until it is given up", true, async () => {
   await withCluster({ brokerCount: 1, settings }, async (cluster) => {
     const [broker] = cluster.brokers;
     const values = Array.from({ length: 21 }, (_, offset) => `record ${offset}`);
@@ -89,12 +90,15 @@ troubleTest("After SIGKILL, a corrupt batch gets CORRUPT_MESSAGE, and later reco
     const path = `${folder}/${readdirSync(folder).find((name) => name.endsWith(".log"))}`;
     damage(path, readFileSync(path).indexOf(values[5]));
     await broker.restart();
-    assert.equal(await append(values[20]), 20);
+    await until(() => /synced records are lost/.test(broker.logs()), "the loss to be found");
     await onWire(broker, async (wire) => {
-      await until(async () => (await wire.fetch("orders", 5)).errorCode === ErrorCode.CORRUPT_MESSAGE, "the error");
-      assert.deepEqual(fetchedValues((await wire.fetch("orders", 6)).records), values.slice(6, 20));
+      const errorCode = async () => (await wire.fetch("orders", 6)).errorCode;
+      await until(async () => await errorCode() === ErrorCode.KAFKA_STORAGE_ERROR, "the error");
+      assert.match((await ask(healthPortOf(broker), "/metrics"))!.text, /^kaas_damaged_segments\S* 1$/m);
+      assert.match(await adminText(`repair --yes --data ${cluster.dataFolder}`), /gives up offsets 5 to 5,/);
+      await until(async () => await errorCode() === ErrorCode.NONE, "the partition");
+      assert.deepEqual(fetchedValues((await wire.fetch("orders", 0)).records), values.slice(0, 20).toSpliced(5, 1));
     });
-    assert.match(broker.logs(), /synced records are damaged/);
-    assert.match((await ask(healthPortOf(broker), "/metrics"))!.text, /^kaas_damaged_segments\S* 1$/m);
+    assert.equal(await append(values[20]), 20);
   });
 });

@@ -51,35 +51,47 @@ function repair({ dataFolder }: TestCluster): Promise<string> {
   return adminText(`repair --data ${dataFolder} --yes`);
 }
 
-const places = [["oldest", "0 to 1", "cdefg"], ["middle", "2 to 3", "abefg"], ["newest", "4 to \\d+", "abcdg"]];
+const places = [["oldest", "0 to 1", "cdefg"], ["middle", "2 to 3", "abefg"], [
+  "newest",
+  "4 (to \\d+|and later)",
+  "abcdg",
+]];
 
 for (const [at, [place, offsets, rest]] of places.entries()) {
   for (const stop of ["terminate", "kill"] as const) {
     const name = `Health reports a missing ${place} segment after ${stop}, until that is put back or given up`;
     clusterTest(name, oneBroker, async (cluster) => {
       const [broker] = cluster.brokers;
-      const problem = new RegExp(`t/0 lacks offsets ${offsets}: put the files back .* kaas repair`);
+      const isOffline = place === "newest";
+      const problem = new RegExp(
+        isOffline
+          ? `4.log is missing.* to give up offsets ${offsets}`
+          : `t/0 lacks offsets ${offsets}: run kaas repair`,
+      );
       const path = (await threeSegments(cluster))[at];
       await broker[stop]();
       const putBack = moveAway(cluster, path);
       await broker.restart();
       await untilReported(broker, problem);
-      await write(cluster, "g");
+      if (!isOffline) await write(cluster, "g");
       await broker.terminate();
       await broker.restart();
       await untilReported(broker, problem);
 
       putBack();
-      await broker.terminate();
-      await broker.restart();
-      assert.equal(await lettersOf(cluster), "abcdefg");
+      if (isOffline && stop === "kill") {
+        await untilReported(broker, /has offsets 4 to 5, but nothing shows/);
+        await repair(cluster);
+      }
       await untilReported(broker, null);
+      if (isOffline) await write(cluster, "g");
+      assert.equal(await lettersOf(cluster), "abcdefg");
 
       await broker.terminate();
       Deno.removeSync(path);
       await broker.restart();
-      await untilReported(broker, problem);
-      assert.match(await repair(cluster), new RegExp(`t/0 lacks offsets ${offsets}`));
+      await untilReported(broker, new RegExp(`t/0 lacks offsets ${offsets}`));
+      assert.match(await repair(cluster), new RegExp(`In t/0, .* gives up offsets ${offsets}`));
       await untilReported(broker, null);
       const { offset } = await onWire(broker, (wire) => wire.listOffset("t", -2));
       assert.equal((await cluster.readAll("t", 0, offset)).map(([, value]) => value.trim()).join(""), rest);
@@ -110,7 +122,9 @@ clusterTest("Health reports a damaged batch that a consumer has met, also after 
 });
 
 for (const isOpen of [true, false]) {
-  const name = `Consumers go on if the oldest segments of an ${isOpen ? "open" : "unopened"} log are removed by hand`;
+  const name = `The oldest segments of an ${
+    isOpen ? "open" : "unopened"
+  } log, removed by hand, are refused until they are deleted`;
   clusterTest(name, oneBroker, async (cluster) => {
     const [broker] = cluster.brokers;
     const paths = await threeSegments(cluster);
@@ -118,16 +132,15 @@ for (const isOpen of [true, false]) {
     await broker.restart();
     if (isOpen) await write(cluster, "g");
     for (const path of paths.slice(0, 2)) Deno.removeSync(path);
-    await until(async () => {
-      const { errorCode } = await onWire(broker, (wire) => wire.fetch("t", 0));
-      assert.notEqual(errorCode, ErrorCode.CORRUPT_MESSAGE);
-      return errorCode === ErrorCode.OFFSET_OUT_OF_RANGE;
-    }, "the log to start later");
+    const errorCode = async () => (await onWire(broker, (wire) => wire.fetch("t", 0))).errorCode;
+    await until(async () => await errorCode() === ErrorCode.CORRUPT_MESSAGE, "the error");
+    await untilReported(broker, /t\/0 lacks offsets 0 to 3/);
+    await adminText("delete-records --topic t:0 --before-offset 4 --yes", broker);
     assert.deepEqual(
       await read(cluster, "t").then((lines) => lines.join("").replaceAll(" ", "")),
       isOpen ? "efg" : "ef",
     );
-    await untilReported(broker, /t\/0 lacks offsets 0 to 3/);
+    await untilReported(broker, null);
   });
 }
 

@@ -15,6 +15,7 @@ import { forEachSeed, isReplay, seeds } from "../../../support/seeds.ts";
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
+import { takeOverFolder } from "../../../support/take_over.ts";
 import { noSession } from "../../../support/volumes/no_session.ts";
 
 const FOLDER = "/data/topic/0";
@@ -69,7 +70,7 @@ class CompactedWorld {
   async takeOver(): Promise<void> {
     for (let tries = 0;; tries++) {
       try {
-        this.log = await PartitionLog.takeOver(this.disk, FOLDER, {
+        this.log = await takeOverFolder(this.disk, FOLDER, {
           barrier: noSession,
           leaderEpoch: ++this.epoch,
           config: this.config,
@@ -112,7 +113,7 @@ class CompactedWorld {
   /** The log is right as it is, can be written and compacted, and is right then, and after one more restart. */
   async endWell(): Promise<void> {
     await this.check(true);
-    assert.deepEqual(this.log.report.damages, []);
+    assert.deepEqual(this.log.report.tornTail, null);
     await this.produce(3);
     assert.equal((await this.clean()).kind, "cleaned");
     await this.check(false);

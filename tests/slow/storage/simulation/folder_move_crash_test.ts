@@ -39,7 +39,7 @@ function open(disk: Disk): Promise<DataFolders> {
 async function takeOver(disk: Disk, leaderEpoch: number): Promise<PartitionLog> {
   const topicId = await exists(disk, NEXT_TOPIC) ? "next" : TOPIC_ID;
   const fence = await (await open(disk)).acquire(PLACE, { role: LEADER_ROLE, epoch: leaderEpoch, topicId });
-  return await PartitionLog.open(fence, {
+  return await PartitionLog.takeOver(fence, {
     barrier: noSession,
     leaderEpoch,
     clock,

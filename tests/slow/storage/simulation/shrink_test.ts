@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { defaultLogConfig, type LogConfig } from "../../../../lib/storage/log/log_config.ts";
 import { createResources } from "../../../../lib/storage/log/resources.ts";
-import { PartitionLog } from "../../../../lib/storage/partition_log.ts";
 import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { options } from "../../../quick/storage/compaction/support.ts";
 import { consumeCommitted, ModelHistory } from "../../../quick/storage/simulation/compaction_model.ts";
@@ -11,6 +10,7 @@ import { forEachSeed } from "../../../support/seeds.ts";
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
+import { takeOverFolder } from "../../../support/take_over.ts";
 import { noSession } from "../../../support/volumes/no_session.ts";
 
 const FOLDER = "/data/topic/0";
@@ -24,7 +24,7 @@ async function shrinkUntil(seed: number, point: number): Promise<number> {
   let config: LogConfig = { ...defaultLogConfig, indexIntervalBytes: 1 };
   let leaderEpoch = 0;
   const takeOver = () =>
-    PartitionLog.takeOver(disk, FOLDER, {
+    takeOverFolder(disk, FOLDER, {
       barrier: noSession,
       leaderEpoch: ++leaderEpoch,
       config,
@@ -69,7 +69,7 @@ async function shrinkUntil(seed: number, point: number): Promise<number> {
   await log.flush();
   const kept = history.records.filter(({ offset, fate }) => offset >= log.logStartOffset && fate === "committed");
   assert.deepEqual(await consumeCommitted(log, random), kept.map(({ fate: _, ...record }) => record));
-  assert.deepEqual([log.report.damages, log.lostOffsets, log.undecidedOffsets], [[], [], []]);
+  assert.deepEqual([log.report.tornTail, log.lostOffsets, log.undecidedOffsets], [null, [], []]);
   await log.relinquish();
   return calls;
 }

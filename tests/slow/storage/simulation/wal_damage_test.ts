@@ -3,21 +3,25 @@
 import assert from "node:assert/strict";
 import { sleep } from "../../../../lib/base/clock.ts";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
-import { contains } from "../../../../lib/base/offset_range.ts";
-import { awaitedWalName, logFileName } from "../../../../lib/partition_state.ts";
+import { contains, type OffsetRange } from "../../../../lib/base/offset_range.ts";
+import { logFileName } from "../../../../lib/partition_state.ts";
 import { nextOffset } from "../../../../lib/protocol/records/batch.ts";
 import { buildEndTransactionMarker } from "../../../../lib/protocol/records/control.ts";
 import { buildBatch } from "../../../../lib/protocol/records/record.ts";
+import { defaultLogConfig } from "../../../../lib/storage/log/log_config.ts";
 import type { PartitionLog } from "../../../../lib/storage/partition_log.ts";
+import { type Loss, LossError, recordedLosses } from "../../../../lib/storage/repair/loss_report.ts";
+import { WITHOUT_BACKUP } from "../../../../lib/storage/repair/repair.ts";
 import { readPartitionFolder } from "../../../../lib/storage/takeover/partition_folder.ts";
-import { findWalLosses, type WalLoss } from "../../../../lib/storage/takeover/wal_examination.ts";
 import { LANES } from "../../../../lib/storage/wal/commit_table.ts";
 import { ENTRY_HEADER_BYTES, type WalEntry } from "../../../../lib/storage/wal/wal_entry.ts";
 import { readWalFolder, scanWalFile, walFileName } from "../../../../lib/storage/wal/wal_files.ts";
-import { WalReader } from "../../../../lib/storage/wal/wal_reader.ts";
-import { DiskError, ignoreDiskError, type ReadOnlyDisk } from "../../../../lib/volume/disk/disk.ts";
+import { DiskError, ignoreDiskError } from "../../../../lib/volume/disk/disk.ts";
 import { DATA, folderOfPartition, type WalNode, WalWorld } from "../../../quick/storage/simulation/wal/wal_world.ts";
+import { acceptRecordedLosses, offsetsOf } from "../../../quick/storage/support.ts";
 import { forEachSeed } from "../../../support/seeds.ts";
+import { takeOverFolder } from "../../../support/take_over.ts";
+import { noSession } from "../../../support/volumes/no_session.ts";
 
 const WAL = `${DATA}/.wal@kaas/0`;
 /** This partition has used the WAL, but not lately. */
@@ -53,12 +57,49 @@ async function crashedAfterWindow(): Promise<WalWorld> {
   return world;
 }
 
-async function lossesIn(world: WalWorld, disk: ReadOnlyDisk = world.disk): Promise<(WalLoss | undefined)[]> {
-  const walReader = new WalReader();
-  return await Array.fromAsync(world.all.map(folderOfPartition), async (folder) => {
-    const { state } = await readPartitionFolder(disk, folder);
-    return (await findWalLosses({ disk, folder, walReader }, state))[0];
-  });
+/** Has a node lead these partitions. Resolves to those that stay offline because of a loss. */
+async function leadOrOffline(node: WalNode, indexes: readonly number[]): Promise<number[]> {
+  const offline: number[] = [];
+  for (const index of indexes) {
+    await node.lead([index]).catch((error) => error instanceof LossError ? offline.push(index) : Promise.reject(error));
+  }
+  return offline;
+}
+
+function lossesOf(world: WalWorld, index: number): Promise<Loss[]> {
+  return recordedLosses(world.disk, folderOfPartition(index));
+}
+
+/** Takes a partition over as a broker does that may act on an accepted loss. */
+function takeOverHealing(world: WalWorld, index: number): Promise<PartitionLog> {
+  const options = { barrier: noSession, config: defaultLogConfig, clock: world.clock, healing: WITHOUT_BACKUP };
+  return takeOverFolder(world.disk, folderOfPartition(index), { ...options, leaderEpoch: ++world.counter });
+}
+
+/** Accepts a partition's loss. Resolves to the offsets that are given up. */
+async function accept(world: WalWorld, index: number): Promise<OffsetRange[]> {
+  const losses = await lossesOf(world, index);
+  await acceptRecordedLosses(world.disk, folderOfPartition(index));
+  await (await takeOverHealing(world, index)).relinquish();
+  return losses.flatMap(({ offsets }) => offsets);
+}
+
+/** Accepts the losses, and checks that consumers get exactly the records that were not named, and no offset is reused. */
+async function assertGivesUp(world: WalWorld, indexes: readonly number[]): Promise<void> {
+  for (const index of indexes) {
+    const gaps = await accept(world, index);
+    const acknowledged = world.acknowledged[index];
+    const node = await world.node(1).lead([index]);
+    assert.equal(await node.write([index]), 1);
+    const newest = [...acknowledged.keys()].at(-1);
+    assert.equal(newest, Math.max(...acknowledged.keys()));
+    for (const offset of acknowledged.keys()) {
+      if (offset !== newest && gaps.some((gap) => contains(gap, offset))) acknowledged.delete(offset);
+    }
+    assert.deepEqual(await offsetsOf(node.logs[index]), [...acknowledged.keys()]);
+    await node.stop();
+  }
+  await assertRecovers(world);
 }
 
 /** Reads a log as a consumer does. Resolves to the error that stops the consumer, or to NONE at the end. */
@@ -73,37 +114,40 @@ async function consume(log: PartitionLog, limit: "highWatermark" | "lastStableOf
   return ErrorCode.NONE;
 }
 
-/** Takes over a damaged world, and checks the predicted losses. Resolves to the partitions that have any. */
+/** Takes over a damaged world, and checks that each partition is whole or offline. Resolves to those that are offline. */
 async function takeOverDamaged(world: WalWorld): Promise<number[]> {
-  const predicted = await lossesIn(world);
   // The evidence must outlast a sweep, however late that is.
   world.clock.advance(30 * 24 * 3_600_000);
-  const successor = await world.node(0).lead([1]);
-  await successor.wal.sweep(world.areNeeded);
-  await successor.lead([QUIET, 2, 3]);
-  await successor.wal.sweep(world.areNeeded);
-  for (const [index, log] of successor.logs.entries()) {
-    const gaps = predicted[index]?.gaps ?? [];
-    for (const [offset, value] of world.acknowledged[index]) {
-      const isLost = gaps.some((gap) => contains(gap, offset));
-      assert.equal(await successor.read(index, offset), isLost ? ErrorCode.CORRUPT_MESSAGE : value);
-    }
-    assert.equal(log.awaitsWal, gaps.length > 0);
-    assert.equal(await consume(log), gaps.length > 0 ? ErrorCode.CORRUPT_MESSAGE : ErrorCode.NONE);
+  const successor = world.node(0);
+  const offline: number[] = [];
+  for (const indexes of [[1], [QUIET, 2, 3]]) {
+    offline.push(...await leadOrOffline(successor, indexes));
+    await successor.wal.sweep(world.areNeeded);
   }
-  assert.equal(await successor.write(), world.all.length, "no offset is used again");
+  const online = world.all.filter((index) => !offline.includes(index));
+  await successor.check(online);
+  for (const index of online) assert.equal(await consume(successor.logs[index]), ErrorCode.NONE);
+  assert.equal(await successor.write(online), online.length, "no offset is used again");
+  assert.deepEqual(await leadOrOffline(successor, offline), offline, "a second takeover does not hide the loss");
   await successor.stop();
-  assert.deepEqual((await lossesIn(world)).map(Boolean), predicted.map(Boolean));
-  return world.all.filter((index) => predicted[index]);
+  for (const index of world.all) assert.equal((await lossesOf(world, index)).length > 0, offline.includes(index));
+  return offline.sort();
 }
 
-/** Checks that nothing is lost any more, and that the WAL can then go. */
-async function assertRecovers(world: WalWorld): Promise<WalNode> {
+/**
+ * Checks that nothing is lost any more, and that the WAL can then go.
+ * @param unproven the partitions whose end was unknown, so that a person must confirm what has come back
+ */
+async function assertRecovers(world: WalWorld, unproven: number[] = []): Promise<WalNode> {
+  const successor = world.node(0);
+  assert.deepEqual(await leadOrOffline(successor, world.all), unproven);
+  for (const index of unproven) await accept(world, index);
+  await successor.lead(unproven);
   world.errors.length = 0;
-  assert.deepEqual((await lossesIn(world)).filter(Boolean), []);
-  const successor = await world.node(0).lead();
   await successor.check();
-  for (const log of successor.logs) assert.deepEqual([await consume(log), log.awaitsWal], [ErrorCode.NONE, false]);
+  for (const [index, log] of successor.logs.entries()) {
+    assert.deepEqual([await consume(log), log.lostOffsets, await lossesOf(world, index)], [ErrorCode.NONE, [], []]);
+  }
   for (const log of successor.logs) await log.tidy();
   await successor.wal.sweep(world.areNeeded);
   assert.deepEqual(await world.walFiles(), []);
@@ -111,7 +155,10 @@ async function assertRecovers(world: WalWorld): Promise<WalNode> {
   return await world.survivesCrash();
 }
 
-/** Damages a file of a new world, and later puts the file back. Resolves to the partitions that were concerned. */
+/**
+ * Damages a file of a new world, and later puts the file back. In a second world, the loss is accepted instead.
+ * Resolves to the partitions that were concerned.
+ */
 async function tryDamage(
   name: string,
   damage: (bytes: Uint8Array) => Uint8Array | null,
@@ -123,8 +170,14 @@ async function tryDamage(
   await world.setFile(path, damage(intact.slice()));
   const concerned = await takeOverDamaged(world);
   assert.ok(!concerned.includes(QUIET));
+  const losses = await Array.fromAsync(world.all, (index) => lossesOf(world, index));
   if (concerned.length > 0) await world.setFile(path, intact);
-  await assertRecovers(world);
+  await assertRecovers(world, concerned.filter((index) => losses[index].some(({ isEndUnknown }) => isEndUnknown)));
+  if (concerned.length > 0) {
+    const second = await newWorld();
+    await second.setFile(path, damage(intact.slice()));
+    await assertGivesUp(second, await takeOverDamaged(second));
+  }
   return concerned;
 }
 
@@ -189,6 +242,19 @@ Deno.test("A missing WAL file affects its partitions, and all busy ones if it ma
   assert.ok(widened <= 2);
 });
 
+Deno.test("A loss no longer calls a WAL file missing once that file is back", async () => {
+  for (const name of (await entriesByFile()).keys()) {
+    const world = await crashedWorld();
+    const intact = await world.disk.readFile(`${WAL}/${name}`);
+    await world.setFile(`${WAL}/${name}`, null);
+    await takeOverDamaged(world);
+    await world.setFile(`${WAL}/${name}`, intact);
+    for (const index of await leadOrOffline(world.node(0), world.all)) {
+      for (const { problem } of await lossesOf(world, index)) assert.doesNotMatch(problem, /is missing/);
+    }
+  }
+});
+
 Deno.test("Recovery tolerates a missing, corrupt or truncated WAL manifest or manifest copy", async () => {
   const { disk } = await crashedWorld();
   for (const { name } of (await disk.list(WAL)).filter(({ name }) => name.startsWith("manifest"))) {
@@ -199,25 +265,30 @@ Deno.test("Recovery tolerates a missing, corrupt or truncated WAL manifest or ma
 });
 
 Deno.test("An unreadable WAL file blocks only the partitions that need it", async () => {
-  for (const name of (await entriesByFile()).keys()) {
+  let widened = 0;
+  for (const [name, entries] of await entriesByFile()) {
     const world = await crashedWorld();
     const path = `${WAL}/${name}`;
     const successor = world.node(1);
     const fail = (call: string) => call === `read ${path}` && Promise.reject(new DiskError("io", "read", path));
     successor.disk.before = fail;
-    const predicted = await lossesIn(world, successor.disk);
-    for (const index of world.all) {
-      const leading = successor.lead([index]);
-      if (predicted[index]) {
-        await assert.rejects(leading, /keeps trying; only if the error stays, .* or run kaas repair/);
-      } else await leading.then(() => successor.check([index]));
+    const offline = await leadOrOffline(successor, world.all);
+    await successor.check(world.all.filter((index) => !offline.includes(index)));
+    const owners = new Set(entries.filter(({ isTable }) => !isTable).map(({ logId }) => logId));
+    assert.ok(!offline.includes(QUIET) && offline.length >= owners.size, name);
+    if (offline.length > owners.size) widened++;
+    for (const index of offline) {
+      await assert.rejects(successor.lead([index]), {
+        mayPass: true,
+        message: new RegExp(`cannot be read at .*${name}`),
+      });
     }
-    assert.equal(predicted[QUIET], undefined);
     const sweeper = world.node(0);
     sweeper.disk.before = fail;
     await sweeper.wal.sweep(world.areNeeded);
     await assertRecovers(world);
   }
+  assert.ok(widened <= 2);
 });
 
 /** Removes the WAL's folder. Returns a function that copies the files back, over those of the present folder. */
@@ -235,14 +306,14 @@ Deno.test("Putting a lost WAL folder back recovers its records, even while a new
   const world = await crashedWorld();
   const putBack = await moveFolderAway(world);
   assert.deepEqual(await takeOverDamaged(world), BUSY);
-  const running = await world.node(0).lead();
-  await running.write();
+  const running = await world.node(0).lead([QUIET]);
+  await running.write([QUIET]);
   await putBack();
   await running.wal.sweep(world.areNeeded);
   await world.pass(20_000, 1000);
-  await running.write();
+  await running.write([QUIET]);
   await world.crash();
-  await assertRecovers(world);
+  await assertRecovers(world, BUSY);
 });
 
 Deno.test("A crash while a WAL loss is recorded or recovered neither hides the loss nor loses records", async () => {
@@ -250,23 +321,22 @@ Deno.test("A crash while a WAL loss is recorded or recovered neither hides the l
     for (let point = 1, hasCrashed = true; hasCrashed; point++) {
       const world = await crashedWorld();
       const putBack = await moveFolderAway(world);
-      if (step === "return") await world.node(1).lead([1]).then(({ logs }) => logs[1].relinquish()).then(putBack);
+      if (step === "return") await assert.rejects(world.node(1).lead([1]), LossError).then(putBack);
       world.disk.crashAfter(world.disk.operations + point);
       await world.node(1).lead([1]).catch(ignoreDiskError);
       hasCrashed = world.disk.crashed;
       await world.crash();
       if (step === "loss") {
-        const { logs } = await world.node(1).lead([1]);
-        assert.deepEqual([await consume(logs[1]), logs[1].awaitsWal], [ErrorCode.CORRUPT_MESSAGE, true]);
+        await assert.rejects(world.node(1).lead([1]), LossError);
         await putBack();
       }
-      await assertRecovers(world);
+      await assertRecovers(world, [1]);
     }
   }
 });
 
-for (const lost of ["marker", "folder"]) {
-  Deno.test(`A lost WAL ${lost} never changes the outcome of a transaction`, async () => {
+for (const [lost, fate] of ["marker", "folder"].flatMap((lost) => [[lost, "put back"], [lost, "given up"]])) {
+  Deno.test(`A lost WAL ${lost} that is ${fate} never changes the outcome of a transaction`, async () => {
     const { world, leader } = await WalWorld.create({ partitions: 1 });
     const producer = { producerId: 7, producerEpoch: 0 };
     const append = (log: PartitionLog, batch: Uint8Array) => (log.append(batch, world.clock.wallMs()), log.sync());
@@ -286,15 +356,21 @@ for (const lost of ["marker", "folder"]) {
 
     const read = (log: PartitionLog) =>
       log.read({ offset: 0, maxBytes: 1, minOneBatch: true, limit: "lastStableOffset" });
-    const [log] = (await world.node(1).lead()).logs;
-    await send(log, 1);
-    await end(log, "commit");
-    assert.deepEqual(await read(log), { kind: "refused", errorCode: ErrorCode.CORRUPT_MESSAGE });
-    await world.crash();
-    assert.equal((await read((await world.node(1).lead()).logs[0])).kind, "refused");
+    await assert.rejects(world.node(1).lead(), LossError);
+    if (fate === "given up") {
+      await accept(world, 0);
+      const [log] = (await world.node(1).lead()).logs;
+      await send(log, 1);
+      await end(log, "commit");
+      assert.deepEqual(await read(log), { kind: "refused", errorCode: ErrorCode.CORRUPT_MESSAGE });
+      await world.crash();
+      await putBack();
+      assert.equal((await read((await world.node(1).lead()).logs[0])).kind, "refused");
+      return;
+    }
 
     await putBack();
-    const [healed] = (await assertRecovers(world)).logs;
+    const [healed] = (await assertRecovers(world, lost === "folder" ? [0] : [])).logs;
     const outcome = await read(healed);
     assert.ok(outcome.kind === "batches");
     assert.deepEqual(outcome.abortedTransactions.map(({ firstOffset }) => firstOffset), [0]);
@@ -303,7 +379,7 @@ for (const lost of ["marker", "folder"]) {
   });
 }
 
-Deno.test("A corrupt last commit in a set of WAL files gives CORRUPT_MESSAGE if the next set has a commit", async () => {
+Deno.test("A corrupt last commit in a set of WAL files is a loss if the next set has a commit", async () => {
   const { world, leader } = await WalWorld.create({ partitions: 2, setBytes: 250 });
   leader.disk.hang(/^write .*(log|-1-1-0.wal)$/);
   await leader.write([0]);
@@ -313,7 +389,8 @@ Deno.test("A corrupt last commit in a set of WAL files gives CORRUPT_MESSAGE if 
   const [{ path, size }] = await world.walFiles();
   await world.setFile(path, flipped(size - 1)(await world.disk.readFile(path)));
   await (await world.node(0).lead([1])).wal.sweep(world.areNeeded);
-  assert.equal(await (await world.node(1).lead([0])).read(0, 0), ErrorCode.CORRUPT_MESSAGE);
+  await assert.rejects(world.node(1).lead([0]), LossError);
+  await assertGivesUp(world, [0]);
 });
 
 Deno.test("A WAL file overwritten with an older WAL file is detected as damaged", async () => {
@@ -350,7 +427,7 @@ Deno.test("Truncation is detected in each WAL file that holds one of the last co
   }
 });
 
-Deno.test("Putting back a lost WAL that has a torn commit recovers its records without an offset gap", () =>
+Deno.test("Putting back a lost WAL that has a torn commit recovers all acknowledged records", () =>
   forEachSeed(20, async (seed) => {
     const { world, leader } = await WalWorld.create({ seed });
     await leader.write();
@@ -362,9 +439,9 @@ Deno.test("Putting back a lost WAL that has a torn commit recovers its records w
     hung.resolve(false);
     await leader.wal.abandon();
     const putBack = await moveFolderAway(world);
-    await takeOverDamaged(world);
+    const offline = await takeOverDamaged(world);
     await putBack();
-    await assertRecovers(world);
+    await assertRecovers(world, offline);
   }));
 
 Deno.test("An earlier session's WAL folder is not accepted in place of a lost one", async () => {
@@ -379,9 +456,9 @@ Deno.test("An earlier session's WAL folder is not accepted in place of a lost on
   await putBackEarlier();
   assert.deepEqual(await takeOverDamaged(world), BUSY);
   await putBackEarlier();
-  assert.ok((await world.node(0).lead()).logs[1].awaitsWal);
+  assert.deepEqual(await leadOrOffline(world.node(0), world.all), BUSY);
   await putBack();
-  await assertRecovers(world);
+  await assertRecovers(world, BUSY);
 });
 
 Deno.test("An idle partition that refers to a WAL from 30 sessions ago is not reported as damaged", async () => {
@@ -404,57 +481,66 @@ Deno.test("An idle partition that refers to a WAL from 30 sessions ago is not re
 Deno.test("Consumers reach the end after a WAL is put back, although nothing was written meanwhile", async () => {
   const world = await crashedWorld();
   const putBack = await moveFolderAway(world);
-  await (await world.node(0).lead()).stop();
+  const node = world.node(0);
+  assert.deepEqual(await leadOrOffline(node, world.all), BUSY);
+  await node.stop();
   await putBack();
-  await assertRecovers(world);
+  await assertRecovers(world, BUSY);
 });
 
-Deno.test("Recovering lost records does not change a file that a snapshot shares", async () => {
-  const world = await crashedWorld();
-  const putBack = await moveFolderAway(world);
-  await takeOverDamaged(world);
-  const { state } = await readPartitionFolder(world.disk, folderOfPartition(1));
-  await world.disk.link(`${folderOfPartition(1)}/${state.live[0].stem}.log`, `${DATA}/shared`);
-  await putBack();
-  await (await world.node(0).lead()).check();
-  assert.equal((await world.disk.stat(`${DATA}/shared`)).size, state.live[0].logBytes);
-});
-
-Deno.test("A WAL loss is no longer reported once DeleteRecords has passed the lost offsets", async () => {
+Deno.test("Giving up lost records does not change a file that a snapshot shares", async () => {
   const world = await crashedWorld();
   const [{ path }] = await world.walFiles();
   const intact = await world.disk.readFile(path);
   await world.setFile(path, flipped(intact.indexOf("<".charCodeAt(0), 200))(intact));
   const [index] = await takeOverDamaged(world);
-  const { gaps: [{ endOffset }] } = (await lossesIn(world))[index]!;
+  const { state } = await readPartitionFolder(world.disk, folderOfPartition(index));
+  await world.disk.link(`${folderOfPartition(index)}/${state.live[0].stem}.log`, `${DATA}/shared`);
+  await world.disk.syncFolder(DATA);
+  const shared = await world.disk.readFile(`${DATA}/shared`);
+  await assertGivesUp(world, [index]);
+  assert.deepEqual(await world.disk.readFile(`${DATA}/shared`), shared);
+});
+
+Deno.test("Records of a WAL whose loss was accepted do not return if that WAL is put back", async () => {
+  const world = await crashedWorld();
+  const putBack = await moveFolderAway(world);
+  for (const index of await takeOverDamaged(world)) await accept(world, index);
+  await putBack();
   const { logs } = await world.node(0).lead();
-  await logs[index].deleteRecords(endOffset);
-  assert.equal(logs[index].awaitsWal, false);
-  assert.deepEqual((await lossesIn(world)).filter(Boolean), []);
+  for (const index of BUSY) assert.deepEqual(await offsetsOf(logs[index]), []);
 });
 
 Deno.test("Consumers skip records whose loss was accepted, after a crash at any disk call", async () => {
   for (let point = 1, hasCrashed = true; hasCrashed; point++) {
     const world = await crashedWorld();
-    const folder = folderOfPartition(1);
     await moveFolderAway(world);
-    const first = await world.node(1).lead([1]);
-    world.acknowledged[1].clear();
-    await first.write([1]);
-    await first.stop();
-    const [awaited] = (await readPartitionFolder(world.disk, folder)).state.awaitedWals;
-    const givenUp = { ...awaited, isGivenUp: true };
-    await world.disk.rename(`${folder}/${awaitedWalName(awaited)}`, `${folder}/${awaitedWalName(givenUp)}`);
-    await world.disk.syncFolder(folder);
+    await assert.rejects(world.node(1).lead([1]), LossError);
+    await acceptRecordedLosses(world.disk, folderOfPartition(1));
     world.disk.crashAfter(world.disk.operations + point);
-    await world.node(1).lead([1]).catch(ignoreDiskError);
+    await takeOverHealing(world, 1).catch(ignoreDiskError);
     hasCrashed = world.disk.crashed;
     await world.crash();
+    await (await takeOverHealing(world, 1)).relinquish();
     const successor = await world.node(1).lead([1]);
-    await successor.check([1]);
-    assert.deepEqual([await consume(successor.logs[1]), successor.logs[1].awaitsWal], [ErrorCode.NONE, false]);
+    const { logEndOffset } = successor.logs[1];
+    assert.ok(logEndOffset >= world.acknowledged[1].size, "no offset is used again");
+    await successor.write([1]);
+    assert.deepEqual(
+      [await offsetsOf(successor.logs[1]), await lossesOf(world, 1)],
+      [[logEndOffset], []],
+      `call ${point}`,
+    );
   }
 });
+
+/** Runs a session in which one partition is offline, and which sweeps the WAL. */
+async function assertOnlyOffline(world: WalWorld, index: number): Promise<void> {
+  const successor = world.node(0);
+  assert.deepEqual(await leadOrOffline(successor, world.all), [index]);
+  await successor.wal.sweep(world.areNeeded);
+  await successor.stop();
+}
 
 Deno.test("A shortened segment that is replaced with a good copy keeps the records that were only in the WAL", async () => {
   const { world, leader } = await WalWorld.create({ partitions: 2 });
@@ -467,13 +553,9 @@ Deno.test("A shortened segment that is replaced with a good copy keeps the recor
   const path = `${folder}/${(await readPartitionFolder(world.disk, folder)).state.live.at(-1)!.stem}.log`;
   const intact = await world.disk.readFile(path);
   await world.setFile(path, intact.slice(0, 20));
-  const successor = await world.node(0).lead();
-  assert.notDeepEqual(successor.logs[1].lostOffsets, []);
-  await successor.wal.sweep(world.areNeeded);
-  await successor.write([1]);
-  await successor.stop();
+  await assertOnlyOffline(world, 1);
   await world.setFile(path, intact);
-  await assertRecovers(world);
+  await assertRecovers(world, [1]);
 });
 
 Deno.test("A lost segment that is put back gets its records that were only in the WAL, after a crash at any call", async () => {
@@ -483,17 +565,13 @@ Deno.test("A lost segment that is put back gets its records that were only in th
     const path = `${folder}/${(await readPartitionFolder(world.disk, folder)).state.live.at(-1)!.stem}.log`;
     const intact = await world.disk.readFile(path);
     await world.setFile(path, null);
-    const successor = await world.node(0).lead();
-    await successor.wal.sweep(world.areNeeded);
-    await successor.write([1]);
-    await successor.stop();
+    await assertOnlyOffline(world, 1);
     await world.setFile(path, intact);
     world.disk.crashAfter(world.disk.operations + point);
     await world.node(1).lead([1]).catch(ignoreDiskError);
     hasCrashed = world.disk.crashed;
     await world.crash();
-    const { logs } = await assertRecovers(world);
-    assert.deepEqual(logs[1].lostOffsets, []);
+    await assertRecovers(world, [1]);
   }
 });
 
@@ -505,9 +583,7 @@ Deno.test("A lost segment keeps its records in the WAL if an earlier leader's em
   const intact = await world.disk.readFile(path);
   await world.setFile(path, null);
   await world.setFile(`${folder}/${logFileName(epoch - 1, baseOffset)}`, new Uint8Array(0));
-  const successor = await world.node(0).lead();
-  await successor.wal.sweep(world.areNeeded);
-  await successor.stop();
+  await assertOnlyOffline(world, 1);
   await world.setFile(path, intact);
-  await assertRecovers(world);
+  await assertRecovers(world, [1]);
 });

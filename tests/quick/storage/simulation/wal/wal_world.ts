@@ -21,6 +21,7 @@ import { DiskWrapper } from "../../../../support/simulation/flawed_disk.ts";
 import { SeededRandom } from "../../../../support/simulation/seeded_random.ts";
 import { SimulatedClock } from "../../../../support/simulation/simulated_clock.ts";
 import { SimulatedDisk } from "../../../../support/simulation/simulated_disk.ts";
+import { takeOverFolder } from "../../../../support/take_over.ts";
 
 export const DATA = "/data";
 
@@ -162,7 +163,7 @@ export class WalNode {
 
   async lead(indexes = this.world.all, leaderEpoch = ++this.world.counter): Promise<this> {
     for (const index of indexes) {
-      this.logs[index] = await PartitionLog.takeOver(this.disk, folderOfPartition(index), {
+      this.logs[index] = await takeOverFolder(this.disk, folderOfPartition(index), {
         leaderEpoch,
         clock: this.world.clock,
         logger: this.#logger,

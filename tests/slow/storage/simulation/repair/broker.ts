@@ -1,6 +1,7 @@
 /**
- * A broker process that leads `t/0`, with the product's own takeover, healer, maintenance, backups and health. Only the
- * controller is a stand-in, which gives a released partition back under the next leader epoch.
+ * A broker process that leads `t/0`, with the product's own takeover, healer, maintenance, backups, tiering and
+ * health. The coordinators are stand-ins, and so is the controller, which gives a released partition back under the
+ * next leader epoch.
  */
 
 import { BackupLeader } from "../../../../../lib/backup/backup_leader.ts";
@@ -10,7 +11,11 @@ import { onTicks } from "../../../../../lib/base/clock.ts";
 import { LimitHits } from "../../../../../lib/base/observability/limit_hits.ts";
 import type { Logger } from "../../../../../lib/base/observability/logger.ts";
 import { Healer } from "../../../../../lib/broker/backup/healer.ts";
-import { createDefaultTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
+import { SegmentMover } from "../../../../../lib/broker/backup/segment_mover.ts";
+import type { CoordinatorCalls } from "../../../../../lib/broker/backup/snapshots/coordinator_calls.ts";
+import { TopicHistory } from "../../../../../lib/broker/backup/snapshots/topic_history.ts";
+import { TopicRecovery } from "../../../../../lib/broker/backup/snapshots/topic_recovery.ts";
+import { createTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import { BrokerHealth, type MonitoredNode } from "../../../../../lib/broker/health/broker_health.ts";
 import { logConfigLookup } from "../../../../../lib/broker/partitions/create_storage.ts";
 import { LogMaintenance } from "../../../../../lib/broker/partitions/log_maintenance.ts";
@@ -18,7 +23,9 @@ import { verifyLog } from "../../../../../lib/broker/partitions/log_verification
 import type { Partition } from "../../../../../lib/broker/partitions/partition.ts";
 import type { Arrival } from "../../../../../lib/broker/partitions/partition_moves.ts";
 import { WalSweeper, type WalSweeperOptions } from "../../../../../lib/broker/partitions/wal_sweeper.ts";
+import { coordinatorKinds } from "../../../../../lib/cluster/membership/shard_layout.ts";
 import { FULL_SIZES } from "../../../../../lib/config/memory_plan.ts";
+import { ZERO_UUID } from "../../../../../lib/protocol/schema.ts";
 import { inlineCleaner } from "../../../../../lib/storage/compaction/cleaning_task.ts";
 import type { WalLog } from "../../../../../lib/storage/wal/wal_log.ts";
 import { WAL_LIMITS } from "../../../../../lib/storage/wal/write_ahead_log.ts";
@@ -29,6 +36,16 @@ import type { SeededRandom } from "../../../../support/simulation/seeded_random.
 
 const TICK_MS = 500;
 const UNTHROTTLED = { moved() {}, isDue: () => false, pause: () => Promise.resolve() };
+const NO_COORDINATORS = {
+  abortTransactionsIn: () => Promise.resolve(),
+  restoreOffsets: () => Promise.resolve(),
+  activeGroupsOf: () => Promise.resolve([]),
+} as unknown as CoordinatorCalls;
+/** What idle coordinators would add to a snapshot, which fails unless each shard takes part. */
+const SHARD_CUTS = coordinatorKinds.flatMap(({ name, partitionCount }) =>
+  Array.from({ length: partitionCount }, (_, shard) => ({ key: `${name}/${shard}`, version: "idle" }))
+);
+const TIERED = [{ name: "remote.storage.enable", value: "true" }, { name: "local.retention.bytes", value: "1" }];
 
 export interface RepairBrokerOptions {
   readonly gate: ProcessGate;
@@ -36,6 +53,7 @@ export interface RepairBrokerOptions {
   readonly logger: Logger;
   readonly nodeId: number;
   readonly settings: TestBrokerOptions["settings"];
+  readonly isTiered: boolean;
   /** Set if the partition moves here from a broker that was running. */
   readonly arrival: Arrival | undefined;
   nextEpoch(): number;
@@ -46,6 +64,8 @@ export class RepairBroker {
   readonly #maintenance: LogMaintenance;
   readonly #sweeper: WalSweeper;
   readonly #backups: BackupLeader;
+  readonly #mover: SegmentMover;
+  readonly #recovery: TopicRecovery;
   readonly #health: BrokerHealth;
 
   private constructor(private readonly node: TestBroker, private readonly options: RepairBrokerOptions) {
@@ -85,6 +105,30 @@ export class RepairBroker {
         },
       },
     });
+    this.#mover = new SegmentMover({
+      ...platform,
+      config,
+      dataFolder,
+      session: broker.session,
+      topics,
+      partitions,
+      stores,
+    });
+    const { cluster, snapshots } = broker;
+    const step = snapshots.participant.step.bind(snapshots.participant);
+    snapshots.participant.step = async (request) => {
+      const reply = await step(request);
+      return request.step === "release" ? { ...reply, cuts: [...reply.cuts, ...SHARD_CUTS] } : reply;
+    };
+    const parts = { ...platform, config, dataFolder, folders, cluster, topics, snapshotStore: snapshots.store };
+    this.#recovery = new TopicRecovery({
+      ...parts,
+      topicStore,
+      resources: storage.resources,
+      snapshots,
+      history: new TopicHistory(parts),
+      coordinatorCalls: NO_COORDINATORS,
+    });
     this.#health = new BrokerHealth(
       platform.clock,
       guardedDisk,
@@ -110,7 +154,10 @@ export class RepairBroker {
     const { gate: { disk, clock }, random, logger, nodeId, settings, arrival, nextEpoch } = options;
     const epoch = nextEpoch();
     const node = await TestBroker.open({ disk, clock, random, logger, nodeId, settings, epoch, shardKinds: [] });
-    if (node.broker.topics.get("t") === undefined) await createDefaultTopic(node.broker, "t");
+    if (node.broker.topics.get("t") === undefined) {
+      const configs = options.isTiered ? TIERED : [];
+      await createTopic(node.broker, { name: "t", numPartitions: 1, replicationFactor: 1, assignments: [], configs });
+    }
     const broker = new RepairBroker(node, options);
     node.storage.membership.report.release = () => Promise.resolve(void node.storage.lead("t", 0, nextEpoch()));
     onTicks(clock, TICK_MS, () => broker.#healer.run());
@@ -150,11 +197,42 @@ export class RepairBroker {
     return await verifying.then(() => true).catch(ignoreDiskError) ?? false;
   }
 
-  /** A backup may fail, as long as the log is damaged. */
-  async backUp(): Promise<void> {
-    await this.#backups.backUp(new SharedProgress()).catch((error) => {
-      if (error.name === "AssertionError" || error instanceof TypeError) throw error;
-    });
+  tier(): Promise<void> {
+    return this.#mover.run();
+  }
+
+  /** This and the next three resolve to whether they succeeded. They may fail as long as the log is damaged. */
+  backUp(): Promise<boolean> {
+    return this.#attempt("backup", this.#backups.backUp(new SharedProgress()));
+  }
+
+  async deleteTopic(): Promise<boolean> {
+    const { topics } = this.node.broker;
+    return await this.#attempt("deletion", topics.delete(topics.get("t")!)) && topics.get("t") === undefined;
+  }
+
+  undelete(): Promise<boolean> {
+    const order = { topic: "t", topicId: ZERO_UUID, newName: "t", replaces: false, movesGroup: () => true };
+    return this.#attempt("undelete", this.#recovery.undelete(order));
+  }
+
+  /** Replaces the topic with a clone of itself, and purges the original. */
+  clone(): Promise<boolean> {
+    const order = { topic: "t", newName: "t", snapshot: null, timeMs: -1, groups: [], validateOnly: false };
+    const purge = () => this.#recovery.purge({ topic: "t", topicId: ZERO_UUID });
+    return this.#attempt("clone", this.#recovery.clone(order).then(purge));
+  }
+
+  async #attempt(what: string, work: Promise<unknown>): Promise<boolean> {
+    try {
+      await work;
+    } catch (error) {
+      if (!(error instanceof Error) || error.name === "AssertionError" || error instanceof TypeError) throw error;
+      this.options.logger.warn(`${what} failed`, { problem: error.message });
+      return false;
+    }
+    this.options.logger.info(`${what} succeeded`);
+    return true;
   }
 
   /** Resolves to what the next leader learns of a handover, or to undefined if the log did not close cleanly. */

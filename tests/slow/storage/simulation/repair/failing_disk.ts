@@ -11,6 +11,8 @@ import { FOLDER } from "./partition_files.ts";
 export interface ReadFault {
   /** The identity of the file, which a copy does not share; null for the files of all segments. */
   readonly file: string | null;
+  /** The name that the file had. */
+  readonly name: string | undefined;
   readonly operations: readonly ("open" | "read")[];
   readonly kind: DiskErrorKind;
   readonly probability: number;

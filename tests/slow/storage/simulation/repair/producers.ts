@@ -21,8 +21,14 @@ export interface ProducersOptions {
   /** The probability that a batch belongs to a transaction. */
   readonly transactional: number;
   readonly keys: number;
+  /** The probability that a record is a tombstone. */
+  readonly tombstones: number;
+  /** With 1, most batches have the same size, so that a position in one file begins a batch in another. */
+  readonly maxRecords: number;
   readonly usesWal: boolean;
 }
+
+const utf8 = new TextEncoder();
 
 export class Producers {
   readonly #all: TransactionalProducer[] = [1, 2].map((producerId) => (
@@ -30,6 +36,11 @@ export class Producers {
   ));
 
   constructor(private readonly world: World, private readonly options: ProducersOptions) {}
+
+  /** Sends some requests, each after the response to the last. */
+  async produce(requests: number): Promise<void> {
+    for (let sent = 0; sent < requests; sent++) await this.send(this.world.random.pick([1, 1, 2, 3]));
+  }
 
   /** Sends `count` batches at once. Resolves when each has its response, or the broker has been killed. */
   async send(count: number): Promise<void> {
@@ -46,7 +57,7 @@ export class Producers {
     await world.run(Promise.all(sending));
   }
 
-  /** Ends the open transactions, and aborts what an undetectable loss may have left open. Resolves to its success. */
+  /** Ends the open transactions, and aborts what an unfinished write may have left open. Resolves to its success. */
   async endAll(): Promise<boolean> {
     const hasForgotten = this.world.model.sent.some(({ transaction }) => transaction?.outcome === "forgotten");
     for (const producer of this.#all) {
@@ -59,14 +70,36 @@ export class Producers {
     return this.#all.every(({ transaction }) => transaction === null);
   }
 
+  /** Whether the coordinator has decided a commit whose marker is not acknowledged yet. */
+  get isCommitting(): boolean {
+    return this.#all.some(({ transaction }) => transaction?.outcome === "commit");
+  }
+
+  /** A copy of the topic has taken its place, in which kaas has aborted the open transactions. */
+  topicReplaced(): void {
+    for (const producer of this.#all) {
+      if (producer.transaction?.outcome === "open") producer.transaction.outcome = "abort";
+      Object.assign(producer, {
+        producerEpoch: producer.producerEpoch + 2,
+        sequence: 0,
+        transaction: null,
+        marker: null,
+      });
+    }
+  }
+
   async #produce(log: PartitionLog, producer: TransactionalProducer | undefined, beginsWrite: boolean): Promise<void> {
     const { random } = this.world;
     const transaction = producer ? producer.transaction ??= { outcome: "open" } : null;
-    const sent = Array.from({ length: random.between(1, 3) }, (_, at) => {
-      const key = `k${random.below(this.options.keys)}`;
-      return this.#note(log, { key, transaction, beginsWrite: beginsWrite && at === 0 });
+    const sent = Array.from({ length: random.between(1, this.options.maxRecords) }, (_, at) => {
+      const key = `k${10 + random.below(this.options.keys)}`;
+      const isTombstone = random.chance(this.options.tombstones);
+      return this.#note(log, { key, isTombstone, transaction, beginsWrite: beginsWrite && at === 0 });
     });
-    const records = sent.map(({ id, key }) => ({ key, value: String(id) }));
+    const records = sent.map(({ id, key, isTombstone }) => {
+      const value = utf8.encode(String(id).padStart(4, "0"));
+      return isTombstone ? { key, value: null, headers: [{ key: "id", value }] } : { key, value };
+    });
     const timestamp = sent[0].timestampMs;
     if (producer === undefined) return void await this.#append(log, buildBatch({ records, timestamp }), sent);
     const { producerId, producerEpoch, sequence: baseSequence } = producer;
@@ -80,13 +113,16 @@ export class Producers {
     const { producerId, producerEpoch, transaction } = producer;
     const result = producer.marker!;
     if (transaction!.outcome === "open") transaction!.outcome = result;
-    const sent = this.#note(log, { key: null, transaction, beginsWrite });
+    const sent = this.#note(log, { key: null, isTombstone: false, transaction, beginsWrite });
     const marker = { result, producerId, producerEpoch: producerEpoch + 1, coordinatorEpoch: sent.id };
     if (!await this.#append(log, buildEndTransactionMarker(marker, sent.timestampMs), [sent])) return;
     Object.assign(producer, { producerEpoch: producerEpoch + 1, sequence: 0, transaction: null, marker: null });
   }
 
-  #note({ leaderEpoch }: PartitionLog, fields: Pick<Sent, "key" | "transaction" | "beginsWrite">): Sent {
+  #note(
+    { leaderEpoch }: PartitionLog,
+    fields: Pick<Sent, "key" | "isTombstone" | "transaction" | "beginsWrite">,
+  ): Sent {
     return this.world.model.send({ ...fields, leaderEpoch, timestampMs: this.world.clock.wallMs() });
   }
 

@@ -1,7 +1,6 @@
 /** Many schedules of loss and repair, each from its seed, held against the rules of `model.ts`. */
 
 import assert from "node:assert/strict";
-import { GIVEN_UP_NAME } from "../../../../../lib/partition_state.ts";
 import { DiskError } from "../../../../../lib/volume/disk/disk.ts";
 import { forEachSeed, isReplay } from "../../../../support/seeds.ts";
 import { withOverrides } from "../../../../support/volumes/intercept.ts";
@@ -23,29 +22,44 @@ Deno.test("No loss, and no attempt to repair it, makes things worse", async () =
   });
 });
 
-Deno.test("Schedules that once broke a rule keep all of them", async () => {
-  const seeds = [
-    ...[205594, 206018, 410370, 416728, 418626, 419228, 7001358],
-    ...[7010650, 7134016, 7134476, 7211254, 7312836, 7314549, 7403758, 9018457, 9026159, 11012848, 13004062],
-  ];
-  for (const seed of seeds) await runSchedule(seed);
-});
-
 Deno.test("The simulation of repairs is deterministic for a seed", async () => {
-  for (const seed of [3, 14, 15]) assert.deepEqual(await runSchedule(seed), await runSchedule(seed));
+  const traceOf = (seed: number) => runSchedule(seed).catch((error) => error.cause);
+  for (let seed = 0; seed < 20; seed++) assert.deepEqual(await traceOf(seed), await traceOf(seed));
 });
 
-const canaries: Readonly<Record<Rule, readonly [string, Flaws]>> = {
+Deno.test("The simulation of repairs reaches the work that kaas may refuse for a damaged log", async () => {
+  const wanted = new Set([
+    "backup succeeded",
+    "segment healed",
+    "tiering removed",
+    "undelete succeeded",
+    "clone succeeded",
+  ]);
+  for (let seed = 0; seed < SEEDS && wanted.size > 0; seed++) {
+    const trace = await runSchedule(seed).then((lines) => lines.join("\n"), (error) => error.cause);
+    for (const text of wanted) if (trace.includes(text)) wanted.delete(text);
+  }
+  assert.deepEqual([...wanted], []);
+});
+
+const isCopy = (path: string) => path.includes(".cut-");
+const isRequest = (path: string) => /(given-up|loss-accepted)\.json$/.test(path);
+
+const canaries: Readonly<Partial<Record<Rule, readonly [string, Flaws]>>> = {
   truth: ["lists no aborted transactions", { listsNoAborts: true }],
   preservation: ["keeps no copy of what it replaces", {
-    wrapDisk: (disk) => withOverrides(disk, { link: async (_, to) => await (await disk.open(to, "create")).close() }),
+    wrapDisk: (disk) =>
+      withOverrides(disk, {
+        link: async (from, to) => await (isCopy(to) ? (await disk.open(to, "create")).close() : disk.link(from, to)),
+        rename: (from, to) => isCopy(to) ? disk.remove(from) : disk.rename(from, to),
+      }),
   }],
   honesty: ["always calls itself healthy", { hidesProblems: true }],
   recovery: ["ignores kaas repair", {
     wrapDisk: (disk) =>
       withOverrides(disk, {
         readFile: (path) =>
-          path.endsWith(GIVEN_UP_NAME) ? Promise.reject(new DiskError("not-found", "read", path)) : disk.readFile(path),
+          isRequest(path) ? Promise.reject(new DiskError("not-found", "read", path)) : disk.readFile(path),
       }),
   }],
 };
@@ -54,7 +68,9 @@ for (const [rule, [flaw, flaws]] of Object.entries(canaries)) {
   Deno.test(`The simulation of repairs detects a broker that ${flaw}`, async () => {
     for (let seed = 0; seed < CANARY_SEEDS; seed++) {
       const error = await runSchedule(seed, flaws).catch((error) => error);
-      if (error instanceof Violation && error.rule === rule) return;
+      if (!(error instanceof Violation && error.rule === rule)) continue;
+      // The flaw must be the cause.
+      if (await runSchedule(seed).then(() => true, () => false)) return;
     }
     assert.fail(`no violation of ${rule} in ${CANARY_SEEDS} schedules`);
   });

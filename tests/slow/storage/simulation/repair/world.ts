@@ -47,6 +47,10 @@ export class World {
   epoch = 0;
   /** The broker is killed before this many further changes of the volume. */
   changesUntilKill = Infinity;
+  /** Set once an interrupted takeover, a power cut or a deletion may have removed the evidence of a clean stop. */
+  mayLookCrashed = false;
+  /** Called whenever a leader may have begun or ended. */
+  onLeader = () => {};
   holdsWrite: FailingDiskOptions["holdsWrite"];
   #gate: ProcessGate | null = null;
   #nodeId = 0;
@@ -54,6 +58,7 @@ export class World {
   constructor(
     readonly random: SeededRandom,
     private readonly settings: TestBrokerOptions["settings"],
+    private readonly isTiered: boolean,
     private readonly flaws: Flaws,
   ) {
     this.disk = new SimulatedDisk({ random: random.fork(), clock: this.clock, syncTurns: 3 });
@@ -75,7 +80,7 @@ export class World {
 
   /** @param arrival set to start the other node */
   async start(arrival?: Arrival): Promise<void> {
-    const { clock, settings, flaws: { wrapDisk = (disk) => disk } } = this;
+    const { clock, settings, isTiered, flaws: { wrapDisk = (disk) => disk } } = this;
     const disk = this.diskOf("broker", {
       onChange: () => this.changesUntilKill-- <= 0 && this.kill(),
       holdsWrite: (...write) => this.holdsWrite?.(...write) ?? false,
@@ -85,12 +90,22 @@ export class World {
     const log = (message: string, fields = {}) => void this.trace.push(`    ${message} ${JSON.stringify(fields)}`);
     const logger = { debug() {}, info: log, warn: log, error: log } as unknown as Logger;
     const nextEpoch = () => ++this.epoch;
-    const options = { gate, random: this.random.fork(), logger, nodeId: this.#nodeId, settings, arrival, nextEpoch };
+    const options = {
+      gate,
+      random: this.random.fork(),
+      logger,
+      nodeId: this.#nodeId,
+      settings,
+      isTiered,
+      arrival,
+      nextEpoch,
+    };
     const broker = await this.run(RepairBroker.start(options));
     if (this.#gate === gate) this.broker = broker!;
   }
 
   kill(): void {
+    this.mayLookCrashed ||= this.changesUntilKill <= 0 || this.broker?.partition?.state === "opening";
     if (this.#gate !== null) this.trace.push("    the process has ended");
     this.#gate?.kill();
     this.#gate = null;
@@ -129,7 +144,16 @@ export class World {
   /** Returns the log as a request would get it, or null after an error. */
   async log(): Promise<PartitionLog | null> {
     const log = this.broker && await this.run(Promise.resolve(this.broker.partition.log()));
+    this.onLeader();
     return typeof log === "object" ? log : null;
+  }
+
+  async deleteRecords(offset: number): Promise<void> {
+    const log = await this.log();
+    if (log === null) return;
+    this.trace.push(`    before offset ${offset}`);
+    this.model.deleting(offset);
+    await this.run(log.deleteRecords(offset));
   }
 
   /** Reads from the log start offset to the end, as Java's consumer does. Asks three times before it gives up. */
@@ -142,7 +166,10 @@ export class World {
     let failure = "";
     for (let attempt = 0; attempt < 3;) {
       const log = await this.log();
-      if (offset < 0) offset = log?.logStartOffset ?? -1;
+      if (offset < 0 && log !== null) {
+        offset = log.logStartOffset;
+        passed.push({ firstOffset: 0, endOffset: offset });
+      }
       const read = log && await this.run(Promise.resolve(log.read({ offset, maxBytes, minOneBatch: true, limit })));
       // The last stable offset may lie inside a gap.
       const waits = read?.kind === "batches" && read.bytes.length === 0 && read[limit] < read.highWatermark;

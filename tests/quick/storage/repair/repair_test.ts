@@ -4,24 +4,31 @@
  */
 
 import assert from "node:assert/strict";
-import { appendFileSync, existsSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
+import { appendFileSync, existsSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
-import type { OffsetRange } from "../../../../lib/base/offset_range.ts";
-import { unreadableFiles } from "../../../../lib/broker/partitions/lost_records.ts";
 import { logFileName, segmentStem } from "../../../../lib/partition_state.ts";
 import { nextOffset } from "../../../../lib/protocol/records/batch.ts";
 import { inlineCleaner } from "../../../../lib/storage/compaction/cleaning_task.ts";
 import { linkingFrom, writeLog } from "../../../../lib/storage/image/log_image.ts";
 import type { PartitionLog } from "../../../../lib/storage/partition_log.ts";
+import { acceptLosses, recordedLosses } from "../../../../lib/storage/repair/loss_report.ts";
+import { WITHOUT_BACKUP } from "../../../../lib/storage/repair/repair.ts";
 import { AbortedTransactions } from "../../../../lib/storage/segment/aborted_transactions.ts";
+import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { temporaryFolder } from "../../../support/volumes/temporary_folder.ts";
 import {
+  acceptRecordedLosses,
   batchOf,
   Bench,
   damage,
   endMarker,
+  errorAt,
   failing,
+  healWithoutBackup,
+  lossErrorOf,
   numbers,
+  offlineFor,
+  offsetRange,
   offsetsOf,
   produce,
   read,
@@ -29,7 +36,6 @@ import {
 } from "../support.ts";
 
 const healing = { onSuspect() {} };
-const range = (firstOffset: number, endOffset: number) => ({ firstOffset, endOffset });
 const transactional = (count: number) =>
   batchOf(count, { producerId: 7, producerEpoch: 0, baseSequence: 0, isTransactional: true });
 
@@ -49,15 +55,12 @@ function remove(bench: Bench, name: string): Uint8Array {
   return bytes;
 }
 
-function heal(log: PartitionLog, givenUp: readonly OffsetRange[] = []): Promise<unknown> {
-  log.suspect(0, log.logEndOffset);
-  const storedExtent = () => Promise.resolve(undefined);
-  return log.heal({ givenUp, backups: () => [], storedExtent, hasFreeSpace: () => Promise.resolve(true) });
-}
-
-async function errorAt(log: PartitionLog, offset: number): Promise<ErrorCode> {
-  const outcome = await log.read({ offset, maxBytes: 1000, minOneBatch: true, limit: "lastStableOffset" });
-  return outcome.kind === "refused" ? outcome.errorCode : ErrorCode.NONE;
+/** Accepts the losses that an open log has recorded, and closes that log. */
+async function giveUp(bench: Bench, log: PartitionLog): Promise<void> {
+  await acceptRecordedLosses(bench.disk, bench.folder);
+  await healWithoutBackup(log);
+  assert.equal(log.stalled?.kind, "healed");
+  await log.abandon();
 }
 
 function compact(log: PartitionLog): Promise<unknown> {
@@ -72,9 +75,8 @@ storageTest("Giving up a missing segment spares its neighbor, which cannot be re
   remove(bench, logFileName(1, 5));
   const log = await bench.takeOver(2, {}, healing);
   bench.hooked.hook = failing("read", /-0+\.log$/);
-  await heal(log, [range(5, 10)]);
+  await giveUp(bench, log);
   bench.hooked.hook = () => {};
-  await log.abandon();
   const next = await bench.takeOver(3);
   assert.deepEqual([await offsetsOf(next), next.lostOffsets], [[...numbers(0, 5), ...numbers(10, 5)], []]);
   await next.relinquish();
@@ -86,83 +88,111 @@ storageTest("A segment is rewritten only if all that it lacks is given up, and i
   for (const offset of [0, 2]) damage(path, (offset + 1) * batchOf(1).length - 1);
   const damaged = readFileSync(path);
   const log = await bench.takeOver(2, {}, healing);
-  await heal(log, [range(0, 1)]);
-  assert.deepEqual([readFileSync(path), log.lostOffsets], [damaged, [range(0, 1), range(2, 3)]]);
-  await heal(log, log.lostOffsets);
-  await log.abandon();
+  await healWithoutBackup(log);
+  const [loss] = await recordedLosses(bench.disk, bench.folder);
+  await acceptLosses(bench.disk, bench.folder, [{ ...loss, offsets: [offsetRange(0, 1)] }]);
+  await healWithoutBackup(log);
+  assert.deepEqual([readFileSync(path), log.lostOffsets], [damaged, [offsetRange(0, 1), offsetRange(2, 3)]]);
+  await giveUp(bench, log);
   const next = await bench.takeOver(3);
   assert.deepEqual([await offsetsOf(next), readFileSync(`${path}.cut-2`)], [[1, 3], damaged]);
   await next.relinquish();
 });
 
-storageTest(
-  "An unreadable file is set aside only by a takeover that fails, after a person has agreed",
-  async (bench) => {
-    await (await write(await bench.takeOver(1), [batchOf(2)], [batchOf(2)])).relinquish();
-    const giveUp = async () => {
-      bench.hooked.hook = failing("read", /2\.log$/);
-      assert.deepEqual(await unreadableFiles(bench.disk, bench.folder), []);
-      await assert.rejects(bench.takeOver(3), /io/);
-      for (const file of await unreadableFiles(bench.disk, bench.folder)) await file.giveUp();
+storageTest("An unreadable file is given up only if a person has agreed, and its errors have stayed", async (bench) => {
+  await (await write(await bench.takeOver(1), [batchOf(2)], [batchOf(2)])).relinquish();
+  const path = bench.path(logFileName(1, 2));
+  const bytes = readFileSync(path);
+  const { ino } = statSync(path);
+  const failToRead = async () => {
+    // The file that a repair puts in its place can be read.
+    bench.hooked.hook = (operation, at) => {
+      if (operation === "read" && at === path && statSync(path).ino === ino) throw new DiskError("io", operation, at);
     };
-    await giveUp();
-    bench.hooked.hook = () => {};
-    const spared = await bench.takeOver(3);
-    assert.deepEqual(await offsetsOf(spared), numbers(0, 4));
-    await spared.relinquish();
+    assert.deepEqual(await recordedLosses(bench.disk, bench.folder), []);
+    const { mayPass, losses } = await lossErrorOf(bench.takeOver(1, {}, { healing: WITHOUT_BACKUP }));
+    assert.deepEqual([mayPass, losses.map(({ problem }) => problem)], [true, [`${logFileName(1, 2)} cannot be read`]]);
+  };
+  await failToRead();
+  bench.hooked.hook = () => {};
+  const spared = await bench.takeOverAccepting(1);
+  assert.deepEqual([await offsetsOf(spared), spared.logEndOffset], [numbers(0, 4), 4]);
+  await spared.relinquish();
 
-    await giveUp();
-    await assert.rejects(bench.takeOver(4), /io/);
-    const log = await bench.takeOver(4);
-    assert.deepEqual(log.lostOffsets, [range(2, 4)]);
-    assert.ok(bench.names().includes(`${logFileName(1, 2)}.cut-4`));
-    await log.relinquish();
-  },
-);
+  rmSync(bench.path("producer-state.snapshot"));
+  await failToRead();
+  const log = await bench.takeOverAccepting(4);
+  bench.hooked.hook = () => {};
+  assert.deepEqual([await offsetsOf(log), log.logEndOffset, log.lostOffsets], [[0, 1], 4, []]);
+  assert.deepEqual(readFileSync(`${path}.cut-4`), bytes);
+  await log.relinquish();
+});
 
 storageTest("A crashed leader's last segment that is put back with a flaw loses only that batch", async (bench) => {
   await (await write(await bench.takeOver(1), [batchOf(5)])).relinquish();
   await (await write(await bench.takeOver(2), numbers(5, 10).map(() => batchOf(1)))).abandon();
   const bytes = remove(bench, logFileName(2, 5));
-  await (await bench.takeOver(3)).relinquish();
+  assert.deepEqual(await offlineFor(bench.takeOver(3)), [offsetRange(5, Infinity)]);
   writeFileSync(bench.path(logFileName(2, 5)), bytes);
   damage(bench.path(logFileName(2, 5)), 3 * batchOf(1).length - 1);
-  const log = await bench.takeOver(4);
-  assert.deepEqual([log.lostOffsets, await offsetsOf(log, 8)], [[range(7, 8)], numbers(8, 7)]);
+  assert.deepEqual(await offlineFor(bench.takeOver(4)), [offsetRange(7, 8), offsetRange(15, Infinity)]);
+  const log = await bench.takeOverAccepting(5);
+  assert.deepEqual([log.lostOffsets, await offsetsOf(log)], [[], [...numbers(0, 7), ...numbers(8, 7)]]);
   await log.relinquish();
+});
+
+storageTest("A person confirms only the copy of a crashed leader's last segment that was shown", async (bench) => {
+  await (await write(await bench.takeOver(1), [batchOf(1), batchOf(2)])).abandon();
+  const path = bench.path(logFileName(1, 0));
+  const bytes = remove(bench, logFileName(1, 0));
+  await lossErrorOf(bench.takeOver(2));
+  writeFileSync(path, bytes);
+  assert.match((await lossErrorOf(bench.takeOver(2))).message, /has offsets 0 to 2, but nothing shows/);
+  truncateSync(path, batchOf(1).length);
+  assert.deepEqual(await offlineFor(bench.takeOverAccepting(2)), [offsetRange(1, Infinity)]);
 });
 
 storageTest("A fuller copy of a crashed leader's last segment is not taken for committed records", async (bench) => {
   const first = batchOf(1, { producerId: 8, producerEpoch: 0, baseSequence: 0, isTransactional: true });
   await (await write(await bench.takeOver(1), [first, transactional(2)])).abandon();
   const bytes = remove(bench, logFileName(1, 0));
-  await (await write(await bench.takeOver(2), [endMarker(7, "abort"), endMarker(8, "commit")])).relinquish();
+  await lossErrorOf(bench.takeOver(2));
   writeFileSync(bench.path(logFileName(1, 0)), bytes.subarray(0, first.length));
-  await (await bench.takeOver(3)).relinquish();
+  assert.deepEqual(await offlineFor(bench.takeOver(2)), [offsetRange(1, Infinity)]);
+  const confirmed = await write(await bench.takeOverAccepting(3), [endMarker(7, "abort"), endMarker(8, "commit")]);
+  const served = await offsetsOf(confirmed);
+  assert.deepEqual(served, [0, 2 ** 31 + 1, 2 ** 31 + 2]);
+  await confirmed.relinquish();
   writeFileSync(bench.path(logFileName(1, 0)), bytes);
-  const log = await bench.takeOver(4);
-  assert.equal(await errorAt(log, 1), ErrorCode.CORRUPT_MESSAGE);
-  await log.relinquish();
-});
-
-storageTest("Records that return during read errors are served only after a takeover has read them", async (bench) => {
-  await (await write(await bench.takeOver(1), [transactional(3), endMarker(7, "abort")], [batchOf(1)])).relinquish();
-  const bytes = remove(bench, logFileName(1, 0));
-  await (await bench.takeOver(2)).relinquish();
-  writeFileSync(bench.path(logFileName(1, 0)), bytes);
-  bench.hooked.hook = failing("read", /-0+\.log$/);
-  const log = await bench.takeOver(3, {}, healing);
-  await assert.rejects(heal(log), /io/);
-  bench.hooked.hook = () => {};
-  assert.notEqual(await errorAt(log, 0), ErrorCode.NONE);
-  await heal(log);
-  assert.equal(log.stalled?.kind, "healed");
+  const log = await bench.takeOver(4, {}, healing);
+  assert.notEqual(await errorAt(log, 1), ErrorCode.NONE);
+  await healWithoutBackup(log);
   await log.abandon();
-  const next = await bench.takeOver(4);
-  const { abortedTransactions } = await read(next, { limit: "lastStableOffset" });
-  assert.deepEqual(abortedTransactions, [{ producerId: 7, firstOffset: 0 }]);
+  const next = await bench.takeOver(5);
+  assert.deepEqual([await offsetsOf(next), next.lostOffsets], [served, []]);
   await next.relinquish();
 });
+
+storageTest(
+  "A segment that is put back during read errors is served once they end, with its aborted transactions",
+  async (bench) => {
+    await (await write(await bench.takeOver(1), [transactional(3), endMarker(7, "abort")], [batchOf(1)])).relinquish();
+    const bytes = remove(bench, logFileName(1, 0));
+    await (await bench.takeOver(2)).relinquish();
+    writeFileSync(bench.path(logFileName(1, 0)), bytes);
+    bench.hooked.hook = failing("read", /-0+\.log$/);
+    const log = await bench.takeOver(3, {}, healing);
+    await assert.rejects(healWithoutBackup(log), /io/);
+    assert.notEqual(await errorAt(log, 0), ErrorCode.NONE);
+    bench.hooked.hook = () => {};
+    await healWithoutBackup(log);
+    await log.abandon();
+    const next = await bench.takeOver(4);
+    const { abortedTransactions } = await read(next, { limit: "lastStableOffset" });
+    assert.deepEqual(abortedTransactions, [{ producerId: 7, firstOffset: 0 }]);
+    await next.relinquish();
+  },
+);
 
 storageTest("A compacted log notices a missing segment, and does not guess what its markers were", async (bench) => {
   const config = { compacts: true, minCleanableDirtyRatio: 0 };
@@ -171,12 +201,13 @@ storageTest("A compacted log notices a missing segment, and does not guess what 
   await (await write(first, [transactional(3)], [endMarker(7, "abort")], [keyed("c")])).relinquish();
   for (const name of bench.names()) if (name.startsWith(segmentStem(1, 6))) remove(bench, name);
   const log = await bench.takeOver(2, config, healing);
-  assert.deepEqual(log.lostOffsets, [range(6, 7)]);
+  assert.deepEqual(log.lostOffsets, [offsetRange(6, 7)]);
   assert.notEqual(await errorAt(log, 3), ErrorCode.NONE);
-  await heal(log, log.lostOffsets);
-  await log.abandon();
-  const next = await bench.takeOver(3, config);
-  assert.deepEqual([next.undecidedOffsets, await errorAt(next, 3)], [[range(3, 7)], ErrorCode.CORRUPT_MESSAGE]);
+  await giveUp(bench, log);
+  const next = await bench.takeOver(3, config, healing);
+  assert.notEqual(await errorAt(next, 3), ErrorCode.NONE);
+  await next.heal(WITHOUT_BACKUP);
+  assert.deepEqual([next.undecidedOffsets, await errorAt(next, 3)], [[offsetRange(3, 7)], ErrorCode.CORRUPT_MESSAGE]);
   await next.relinquish();
 });
 
@@ -184,7 +215,7 @@ storageTest("A takeover notices a missing segment that is older than 256 others"
   await (await write(await bench.takeOver(1), ...numbers(0, 260).map(() => [batchOf(1)]))).relinquish();
   for (const name of bench.names()) if (name.startsWith(segmentStem(1, 1))) remove(bench, name);
   const log = await bench.takeOver(2);
-  assert.deepEqual(log.lostOffsets, [range(1, 2)]);
+  assert.deepEqual(log.lostOffsets, [offsetRange(1, 2)]);
   await log.relinquish();
 });
 
@@ -194,11 +225,11 @@ for (const ending of ["relinquish", "abandon"] as const) {
     await (await write(await bench.takeOver(2), [batchOf(1)]))[ending]();
     appendFileSync(bench.path(logFileName(1, 0)), batchOf(1, { baseOffset: 5, leaderEpoch: 1 }));
     remove(bench, logFileName(2, 5));
-    for (const epoch of [3, 4]) {
-      const log = await bench.takeOver(epoch);
-      assert.deepEqual([log.lostOffsets[0]?.firstOffset, await errorAt(log, 5)], [5, ErrorCode.CORRUPT_MESSAGE]);
-      await log.relinquish();
-    }
+    const lost = offsetRange(5, ending === "relinquish" ? 6 : Infinity);
+    for (const epoch of [3, 4]) assert.deepEqual(await offlineFor(bench.takeOver(epoch)), [lost]);
+    const log = await bench.takeOverAccepting(5);
+    assert.deepEqual([await offsetsOf(log), log.logEndOffset >= 6], [numbers(0, 5), true]);
+    await log.relinquish();
   });
 }
 
@@ -246,11 +277,12 @@ storageTest("Compaction keeps the end of a segment after which offsets were skip
   const config = { compacts: true, minCleanableDirtyRatio: 0 };
   await (await write(await bench.takeOver(1, config), [keyed("a"), keyed("a")])).abandon();
   const bytes = remove(bench, logFileName(1, 0));
-  await (await bench.takeOver(2, config)).relinquish();
+  await lossErrorOf(bench.takeOver(2, config));
   writeFileSync(bench.path(logFileName(1, 0)), bytes);
-  const log = await write(await bench.takeOver(3, config), [keyed("b")]);
+  await lossErrorOf(bench.takeOver(2, config));
+  const log = await write(await bench.takeOverAccepting(3, config), [keyed("b")]);
   await compact(log);
-  assert.deepEqual(await offsetsOf(log), [1, 2 ** 31]);
+  assert.deepEqual(await offsetsOf(log), [1, 2 + 2 ** 31]);
   await log.relinquish();
 });
 
@@ -259,9 +291,7 @@ storageTest("The return of a segment leaves a transaction decided whose marker w
   const segments = [[transactional(2)], [endMarker(7, "commit")], [other, endMarker(8, "commit")], [batchOf(1)]];
   await (await write(await bench.takeOver(1), ...segments)).relinquish();
   remove(bench, logFileName(1, 2));
-  const damaged = await bench.takeOver(2, {}, healing);
-  await heal(damaged, damaged.lostOffsets);
-  await damaged.abandon();
+  await giveUp(bench, await bench.takeOver(2, {}, healing));
   const bytes = remove(bench, logFileName(1, 3));
   await (await bench.takeOver(3)).relinquish();
   writeFileSync(bench.path(logFileName(1, 3)), bytes);
@@ -285,7 +315,7 @@ storageTest("A copy of a log lacks its missing segment too, and knows what was a
   await log.relinquish();
   const copy = await new Bench(folder.path).takeOver(9);
   const { abortedTransactions } = await read(copy, { limit: "lastStableOffset" });
-  assert.deepEqual([copy.lostOffsets, abortedTransactions], [[range(5, 6)], [{ producerId: 7, firstOffset: 0 }]]);
+  assert.deepEqual([copy.lostOffsets, abortedTransactions], [[offsetRange(5, 6)], [{ producerId: 7, firstOffset: 0 }]]);
   await copy.relinquish();
 });
 
@@ -296,10 +326,10 @@ storageTest("Retention spares a damaged segment that has lost its youngest recor
   damage(path, batchOf(1).length - 1);
   rmSync(bench.path(`${segmentStem(1, 0)}.timeindex`), { force: true });
   const log = await bench.takeOver(2, { retentionMs: 1000 }, healing);
-  await heal(log);
+  await healWithoutBackup(log);
   truncateSync(path, 2 * batchOf(1).length);
   await log.enforceRetention();
-  assert.deepEqual([log.logStartOffset, log.lostOffsets], [0, [range(0, 1), range(2, 3)]]);
+  assert.deepEqual([log.logStartOffset, log.lostOffsets], [0, [offsetRange(0, 1), offsetRange(2, 3)]]);
   await log.relinquish();
 });
 
@@ -329,7 +359,7 @@ storageTest("A read_committed consumer passes compacted offsets up to an undecid
   await compacted.relinquish();
   for (const name of bench.names()) if (name.startsWith(segmentStem(1, 4))) remove(bench, name);
   const log = await bench.takeOver(3, config, healing);
-  await heal(log);
+  await healWithoutBackup(log);
   const { bytes } = await read(log, { offset: 1, limit: "lastStableOffset" });
   assert.deepEqual([bytes.length > 0 && nextOffset(bytes), await errorAt(log, 2)], [2, ErrorCode.CORRUPT_MESSAGE]);
   await log.relinquish();

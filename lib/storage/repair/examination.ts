@@ -1,0 +1,236 @@
+/** Finds out what a segment lacks, and whether its file can be trusted. Changes nothing. */
+
+import { basename } from "node:path";
+import { difference, intersection, type OffsetRange, offsetsText, rangeOf, union } from "../../base/offset_range.ts";
+import { readAt } from "../../volume/disk/copy_file.ts";
+import { DiskError, ignoreNotFound } from "../../volume/disk/disk.ts";
+import { WAL_FOLDER } from "../../volume/layout.ts";
+import { concatenated, type Extent, lengthOf } from "../remote/extent.ts";
+import { stubFile } from "../remote/stub.ts";
+import type { BatchVisitor, ScanRange, ScanSource } from "../segment/batch_scan.ts";
+import { checkFile, type FileCheck } from "../segment/file_check.ts";
+import type { LogDamage } from "../segment/log_damage.ts";
+import { isBadSector, MAX_SEGMENT_OFFSETS, pastBadSectors, wholeSegment } from "../segment/record_check.ts";
+import type { Segment } from "../segment/segment.ts";
+import { scanToEnd } from "../segment/torn_tail.ts";
+import { patchedSize, patchedSource, type WalReplay } from "../wal/wal_replay.ts";
+import type { EarlierLoss, Loss } from "./loss_report.ts";
+import type { SegmentCopy } from "./salvage.ts";
+import type { Leader } from "./set_aside.ts";
+
+/** A log whose former end is unknown goes on a whole segment's worth of offsets later, so that none is reused. */
+const SKIPPED_OFFSETS = MAX_SEGMENT_OFFSETS + 1;
+
+/** What a takeover knows about the end of a log, apart from the file of the last segment. */
+export interface LogTail {
+  readonly replay: WalReplay;
+  /** The offset below which the side files, the backup or a handover show the log to have been synced. */
+  readonly syncedOffset: number;
+  /** The offset that the side files name, whichever program wrote them. Damage below it is no torn tail. */
+  readonly claimedOffset: number;
+  /** Whether records may have followed the synced offset, because the last leader did not close the log. */
+  readonly mayHaveGrown: boolean;
+  /** Whether the manifest implies a later segment, of which not even the name is known. */
+  readonly lacksLater: boolean;
+  /** Whether even a manifest of another program implies one. Compaction may then have left gaps in the last file. */
+  readonly mayBeSealed: boolean;
+}
+
+/** A log that this broker has fenced. It may be open or not. */
+export interface ExaminedLog extends Leader {
+  readonly segments: readonly Segment[];
+  readonly logStartOffset: number;
+  readonly damage: LogDamage;
+  /** Set during a takeover, in which the last segment has the end offset Infinity. */
+  readonly tail?: LogTail;
+  /** Returns true once the leadership is ending. */
+  isStopped(): boolean;
+}
+
+/** Reads from the repository at `url`. Resolves to undefined if the object is lost. */
+export type StoredExtent = (url: string, extent: Extent) => Promise<Uint8Array | undefined>;
+
+export interface ExaminationOptions {
+  /** The losses that were recorded before. */
+  readonly earlier: readonly EarlierLoss[];
+  readonly storedExtent: StoredExtent | undefined;
+  /** Whether to read a remote segment in the object store, and not only its stub. */
+  readonly readsRemote: boolean;
+}
+
+export interface Finding extends Pick<FileCheck, "gaps" | "hasGivenUp"> {
+  readonly segment: Segment;
+  /** Where the segment ends once it is repaired. */
+  readonly endOffset: number;
+  /** What is there of the segment, with the records of the write-ahead log. */
+  readonly copy: SegmentCopy;
+  /** Of that copy; undefined if it was not read. */
+  readonly fingerprint: FileCheck["fingerprint"] | undefined;
+  /** Whether the copy has records that were lost before, and no evidence says that they are the same. */
+  readonly isUnconfirmed: boolean;
+  readonly isMissing: boolean;
+  /** Set if the .log file is to be set aside, and has been ignored. */
+  readonly mismatch: string | null;
+  /** Set if the gaps may be due to an error that passes. */
+  readonly readError: DiskError | undefined;
+  /** Null if no person is needed. */
+  readonly loss: Loss | null;
+}
+
+/** A segment's file, or the objects that stand for it. */
+interface Content {
+  readonly file: ScanSource;
+  readonly bytes: number;
+  readonly isMissing?: boolean;
+  /** For a remote segment that is not to be read. */
+  readonly gaps?: OffsetRange[];
+}
+
+const NO_FILE: Content = { file: { read: () => Promise.resolve(0) }, bytes: 0, isMissing: true };
+
+/** @throws {DiskError} unless it is an I/O error of the segment's file */
+export async function examine(log: ExaminedLog, segment: Segment, options: ExaminationOptions): Promise<Finding> {
+  let readError: DiskError | undefined;
+  const judged = (content: Content) => judge(log, segment, content, options, () => readError);
+  const local = segment.isRemote ? NO_FILE : await localContent(log, segment, (error) => readError = error);
+  const inStore = async () => segment.hasStub ? await remoteContent(log, segment, options) : NO_FILE;
+  if (local.isMissing) return await judged(await inStore());
+  const finding = await judged(local);
+  const isSpare = segment.hasStub && finding.gaps.length > 0 && readError === undefined;
+  const mismatch = finding.mismatch ?? (isSpare ? "is damaged" : null);
+  if (mismatch === null) return finding;
+  const without = await judged(await inStore());
+  // What could be read of a file does not show that it is the wrong one.
+  if (readError !== undefined) return without;
+  const problem = `${basename(segment.logPath)} ${mismatch}, and was set aside`;
+  return { ...without, mismatch, loss: without.loss && { ...without.loss, problem } };
+}
+
+async function localContent(log: ExaminedLog, segment: Segment, onError: (error: DiskError) => void): Promise<Content> {
+  const { fence, fence: { disk } } = log;
+  // Opening the file bypasses the attribute cache of a network volume.
+  const bytes = await segment.lend(async () => {
+    const file = await fence.open(segment.logPath, "read").catch(ignoreNotFound);
+    return await file?.size().finally(() => file.close());
+  }).catch((error) => {
+    if (!isBadSector(error)) throw error;
+    onError(error);
+    return 0;
+  });
+  const read: ScanSource["read"] = (position, into) =>
+    log.isStopped()
+      ? Promise.reject(new DiskError("closed", "read", segment.logPath))
+      : segment.lend(() => readAt(disk, segment.logPath, position, into));
+  return bytes === undefined ? NO_FILE : { file: bytes > 0 ? pastBadSectors({ read }, onError) : NO_FILE.file, bytes };
+}
+
+async function remoteContent(log: ExaminedLog, segment: Segment, options: ExaminationOptions): Promise<Content> {
+  const { value: stub } = await stubFile(log.fence.disk, segment.stubPath).read();
+  if (stub === undefined || !segment.mayHaveStub(stub)) return { ...NO_FILE, isMissing: stub === undefined };
+  const load = async (extent: Extent) => await options.storedExtent!(stub.url, extent) ?? new Uint8Array(extent.length);
+  const content = { file: concatenated(stub.extents, load), bytes: lengthOf(stub.extents) };
+  if (options.readsRemote) return content;
+  const { gaps = [], endOffset = segment.endOffset } = stub.records ?? {};
+  return {
+    ...content,
+    gaps: intersection([...gaps, { firstOffset: endOffset, endOffset: Infinity }], rangeOf(segment)),
+  };
+}
+
+async function judge(
+  log: ExaminedLog,
+  segment: Segment,
+  content: Content,
+  { earlier }: ExaminationOptions,
+  errorSoFar: () => DiskError | undefined,
+): Promise<Finding> {
+  const { baseOffset, givenUp, mayBeCompacted, fingerprint: known } = segment;
+  const tail = segment.endOffset === Infinity ? log.tail : undefined;
+  const copy = tail ? await lastCopy(segment, content, tail) : { ...content, baseOffset, endOffset: segment.endOffset };
+  const check = content.gaps === undefined
+    ? await checkFile(copy.file, copy.bytes, { ...copy, fingerprint: known, givenUp, mayBeCompacted })
+    : { gaps: content.gaps, fingerprint: undefined, hasGivenUp: false, mismatch: null };
+  const readError = errorSoFar() ?? tail?.replay.readError;
+  const doubted = earlier.flatMap(({ doubted }) => intersection(doubted, rangeOf(segment)));
+
+  const before = earlier.filter((one) => intersection(one.doubted, rangeOf(segment)).length > 0);
+  // A takeover that is interrupted leaves the same traces as a crashed leader.
+  const wasClosed = tail?.mayHaveGrown === false || (tail !== undefined && before.some((one) => one.wasClosed));
+  const lacksEnd = tail !== undefined && (errorSoFar() !== undefined || isCutShort(tail, content, copy));
+  const isEndUnknown = tail !== undefined &&
+    (!tail.replay.isEndKnown || (!wasClosed && (lacksEnd || before.some((one) => one.isEndUnknown))));
+  const syncedOffset = Math.max(copy.endOffset, tail?.syncedOffset ?? 0, tail?.replay.syncedOffset ?? 0);
+  const endOffset = syncedOffset + (isEndUnknown ? SKIPPED_OFFSETS : 0);
+  const gaps = union([...check.gaps, ...intersection([{ firstOffset: copy.endOffset, endOffset }], rangeOf(segment))]);
+
+  const deleted = { firstOffset: 0, endOffset: log.logStartOffset };
+  const settled = [...givenUp, deleted];
+  const proven = [{ firstOffset: 0, endOffset: known?.endOffset ?? 0 }, ...tail?.replay.offsets ?? []];
+  const returned = difference(intersection(doubted, { firstOffset: baseOffset, endOffset }), [...gaps, ...settled]);
+  // The objects of a remote segment have checksums of their own.
+  const isUnconfirmed = !segment.isRemote && difference(returned, proven).length > 0;
+  // A file that cannot be read blocks consumers even if it has no records left, and only a person has it replaced.
+  const offsets = difference(gaps, readError ? [deleted] : settled);
+  const finding = { ...check, segment, endOffset, copy, gaps, isUnconfirmed, isMissing: content.isMissing ?? false };
+  const loss = {
+    segment: basename(segment.logPath),
+    problem: problemOf(
+      { ...finding, readError: errorSoFar() },
+      tail,
+      isEndUnknown && !lacksEnd && check.gaps.length === 0,
+    ),
+    offsets,
+    isEndUnknown,
+    isUnconfirmed,
+    wasClosed,
+    mayPass: readError !== undefined,
+    doubted: readError
+      ? intersection(doubted, { firstOffset: baseOffset, endOffset })
+      : isUnconfirmed
+      ? [{ firstOffset: baseOffset, endOffset }]
+      : offsets,
+    found: `${content.isMissing ? "no file" : check.fingerprint} ${offsetsText(gaps)}`,
+  };
+  return { ...finding, readError, loss: offsets.length > 0 || isUnconfirmed || (tail && errorSoFar()) ? loss : null };
+}
+
+/** Returns the last segment of a log that is being taken over, without a torn tail. */
+async function lastCopy({ epoch, baseOffset }: Segment, content: Content, tail: LogTail): Promise<SegmentCopy> {
+  const bytes = patchedSize(content.bytes, tail.replay.patches);
+  const file = patchedSource(content.file, tail.replay.patches, bytes);
+  const range = { ...wholeSegment({ baseOffset, endOffset: Infinity }, bytes), verify: "checksums" } as const;
+  const { position, nextOffset } = await scanLast(file, range, epoch, tail, () => {});
+  return { file, bytes: position, baseOffset, endOffset: nextOffset };
+}
+
+/** Scans the last segment of a log. @throws {DiskError} */
+export function scanLast(file: ScanSource, range: ScanRange, epoch: number, tail: LogTail, visit: BatchVisitor) {
+  const syncedOffset = Math.max(tail.syncedOffset, tail.claimedOffset, tail.replay.syncedOffset);
+  // Infinity allows no gaps between batches.
+  const endOffset = tail.mayBeSealed ? Number.MAX_SAFE_INTEGER : Infinity;
+  return scanToEnd(file, { ...range, endOffset }, { epoch, syncedOffset }, visit);
+}
+
+/** Whether the last segment lacks its end, for another reason than a damaged write-ahead log. */
+function isCutShort({ replay, syncedOffset, lacksLater }: LogTail, content: Content, copy: SegmentCopy): boolean {
+  if (content.isMissing || lacksLater || copy.endOffset < syncedOffset) return true;
+  const [{ position } = { position: 0 }] = replay.patches;
+  return replay.damagedPaths.length === 0 && (copy.endOffset < replay.syncedOffset || content.bytes < position);
+}
+
+function problemOf(finding: Omit<Finding, "loss">, tail: LogTail | undefined, isOnlyEndInDoubt: boolean): string {
+  const { segment, copy, gaps } = finding;
+  const name = basename(segment.isRemote ? segment.stubPath : segment.logPath);
+  if (finding.readError) return `${name} cannot be read`;
+  if (finding.isUnconfirmed) {
+    const has = offsetsText(difference([rangeOf(copy)], gaps));
+    return `${name} has ${has}, but nothing shows that it is the lost file, or all of it`;
+  }
+  const { damagedPaths = [], readError } = tail?.replay ?? {};
+  const files = damagedPaths.map((path) => path.slice(path.lastIndexOf(WAL_FOLDER))).join(", ");
+  const wal = `the write-ahead log ${readError ? "cannot be read" : "is missing or damaged"} at ${files}`;
+  if (finding.isMissing) return files ? `${name} is missing, and ${wal}` : `${name} is missing`;
+  if (files) return wal;
+  if (isOnlyEndInDoubt) return `no file is damaged now, but nothing shows that ${name} has all of its records`;
+  return tail?.lacksLater ? `the segment after ${name} is missing` : `${name} is shortened or damaged`;
+}

@@ -1,0 +1,230 @@
+/**
+ * Writes new files for damaged segments, under temporary names, from a backup and from what the volume still has.
+ *
+ * The two are merged by offset, so no valid batch is dropped. Compaction makes an exception necessary: the backup may
+ * have an earlier version of a segment, with keys whose tombstones have since been removed from later segments. Such a
+ * version is used only together with the backup's version of all later segments, which *undoes* compaction.
+ */
+
+import { difference, intersection, type OffsetRange, rangeOf } from "../../base/offset_range.ts";
+import { segmentFileName, type SegmentName, segmentStem } from "../../partition_state.ts";
+import { readAt } from "../../volume/disk/copy_file.ts";
+import { DiskError } from "../../volume/disk/disk.ts";
+import type { TemporaryPath } from "../../volume/fence.ts";
+import {
+  type Block,
+  blocksOf,
+  concatenated,
+  type Extent,
+  hasBlocks,
+  lengthOf,
+  matchesExtent,
+} from "../remote/extent.ts";
+import type { Stub } from "../remote/stub.ts";
+import { AbortedTransactions } from "../segment/aborted_transactions.ts";
+import { checkFile } from "../segment/file_check.ts";
+import { Fingerprint } from "../segment/fingerprint.ts";
+import { readAborted } from "../segment/load_aborted.ts";
+import type { Segment } from "../segment/segment.ts";
+import type { ExaminedLog, Finding } from "./examination.ts";
+import { type Loss, shownOffsets } from "./loss_report.ts";
+import { salvage } from "./salvage.ts";
+
+/** A log in a backup. Methods resolve to undefined for a lost object, and throw `StoreError` for other failures. */
+export interface BackedUpLog {
+  readonly segments: readonly BackedUpSegment[];
+  readonly endOffset: number;
+  readonly isLatest: boolean;
+  /** Whether it may have records of transactions that were aborted, then or later. */
+  readonly mayHaveAborted: boolean;
+  stub(stem: string): Promise<Stub | undefined>;
+  file(name: string): Promise<Uint8Array | undefined>;
+  extent(extent: Extent): Promise<Uint8Array | undefined>;
+}
+
+interface BackedUpSegment extends SegmentName {
+  readonly stem: string;
+  readonly endOffset: number;
+  readonly bytes: number;
+  readonly fingerprint?: string | undefined;
+}
+
+export interface RebuildOptions {
+  readonly log: ExaminedLog;
+  readonly backup: BackedUpLog | undefined;
+  /** What a person was shown, and has accepted. */
+  readonly accepted: readonly Loss[];
+  readonly isTiered: boolean;
+  examine(segment: Segment): Promise<Finding>;
+  /** Returns a path for a file of about this size, which the caller removes in the end. @throws {DiskError} */
+  temporaryFor(path: string, bytes: number): Promise<TemporaryPath>;
+}
+
+export interface NewFile {
+  /** The path of the segment's files, without a suffix. */
+  readonly stemPath: string;
+  /** A stub if the records stay in the object store. */
+  readonly content: TemporaryPath | Stub;
+  /** Null if the segment keeps its fingerprint. */
+  readonly fingerprint: Fingerprint | null;
+  /** Replaces the `.txnindex`. */
+  readonly aborted?: Uint8Array | undefined;
+}
+
+export interface Rebuilt {
+  readonly finding: Finding;
+  /** Empty if the segment is better left as it is. */
+  readonly files: readonly NewFile[];
+  /** The offsets that neither the volume nor the backup has, and of those, the ones that the new files give up. */
+  readonly gaps: readonly OffsetRange[];
+  readonly givenUp: readonly OffsetRange[];
+  readonly undoesCompaction: boolean;
+}
+
+/** Returns a result for each segment on which the backup or a person's decision has a bearing. @throws {DiskError} */
+export async function rebuild(options: RebuildOptions, findings: readonly Finding[]): Promise<Rebuilt[]> {
+  const { log, backup } = options;
+  // Compaction may have removed tombstones that are newer than an earlier backup. Only the latest holds them back.
+  const mayUndo = backup?.isLatest ||
+    !log.segments.some((one) => one.mayBeCompacted && one.endOffset > (backup?.endOffset ?? 0));
+  const results: Rebuilt[] = [];
+  const start = findings.find((one) => hasOtherVersion(options, one.segment) && needsBackup(options, one));
+  const undone = start && mayUndo ? await undoCompaction(options, start.segment, findings) : [];
+  for (const finding of findings.filter(({ segment }) => !undone.some((one) => one.finding.segment === segment))) {
+    const usable = hasOtherVersion(options, finding.segment) ? { ...options, backup: undefined } : options;
+    const isAltered = await differsFromBackup(usable, finding);
+    const isWanted = isAltered || needsBackup(usable, finding) || needsNoBackup(usable, finding);
+    if (isWanted) results.push(await rebuildSegment(usable, finding, isAltered));
+  }
+  return [...results, ...undone].sort((a, b) => a.finding.segment.baseOffset - b.finding.segment.baseOffset);
+}
+
+/** Returns nothing if the backup lacks any of the records that it would have to replace. */
+async function undoCompaction(options: RebuildOptions, first: Segment, findings: readonly Finding[]) {
+  const group: Rebuilt[] = [];
+  for (const segment of options.log.segments) {
+    if (segment.baseOffset < first.baseOffset || !hasOtherVersion(options, segment)) continue;
+    const finding = findings.find((one) => one.segment === segment) ?? await options.examine(segment);
+    group.push({ ...await rebuildSegment(options, finding, true), undoesCompaction: true });
+    if (group.at(-1)!.gaps[0]?.firstOffset < options.backup!.endOffset) return [];
+  }
+  return group.every(({ files }) => files.length > 0) ? group : group.map((one) => ({ ...one, files: [] }));
+}
+
+function copiesOf({ log, backup }: RebuildOptions, { epoch, baseOffset, endOffset }: Segment): BackedUpSegment[] {
+  const nextEpoch = log.segments.find((one) => one.baseOffset >= endOffset)?.epoch ?? log.leaderEpoch;
+  return backup?.segments.filter((copy) =>
+    copy.bytes > 0 && copy.endOffset > baseOffset && copy.baseOffset < endOffset &&
+    copy.epoch >= epoch && copy.epoch <= nextEpoch
+  ) ?? [];
+}
+
+function hasOtherVersion(options: RebuildOptions, segment: Segment): boolean {
+  const [copy] = segment.mayBeCompacted ? copiesOf(options, segment) : [];
+  if (copy === undefined) return false;
+  const own = segment.fingerprint;
+  const theirs = Fingerprint.parse(copy.fingerprint);
+  const isSame = own && theirs ? own.sum === theirs.sum : copy.bytes === (own?.bytes ?? segment.listed.bytes);
+  return !isSame || copy.baseOffset !== segment.baseOffset || copy.endOffset !== segment.endOffset;
+}
+
+function needsBackup(options: RebuildOptions, { segment, loss, isUnconfirmed }: Finding): boolean {
+  const wanted = isUnconfirmed ? [rangeOf(segment)] : loss?.offsets ?? [];
+  return copiesOf(options, segment).some((copy) => intersection(wanted, rangeOf(copy)).length > 0);
+}
+
+function needsNoBackup(options: RebuildOptions, finding: Finding): boolean {
+  const { loss, gaps, hasGivenUp, readError } = finding;
+  return loss === null ? (gaps.length > 0 || hasGivenUp) && !readError : acceptedOf(options, finding) !== undefined;
+}
+
+/** A batch's CRC omits its leader epoch, so only the backup can show that this has changed. */
+async function differsFromBackup(options: RebuildOptions, { segment, copy, gaps }: Finding): Promise<boolean> {
+  const stored = copiesOf(options, segment).find(({ baseOffset }) => baseOffset === segment.baseOffset);
+  if (!stored || gaps.length + segment.givenUp.length > 0 || segment.mayBeCompacted || segment.isRemote) return false;
+  const stub = await options.backup!.stub(stored.stem);
+  if (stub === undefined || stub.records?.gaps.length) return false;
+  return !await hasBlocks(
+    copy.file,
+    blocksOf(stub.extents).filter(({ start, length }) => start + length <= copy.bytes),
+  );
+}
+
+/** A person has confirmed a file only as it was shown. */
+function acceptedOf({ accepted }: RebuildOptions, { loss, isUnconfirmed }: Finding): Loss | undefined {
+  return accepted.find(({ segment, found }) => segment === loss?.segment && (!isUnconfirmed || found === loss.found));
+}
+
+/** @param prefersBackup whether the volume's batches must not fill gaps of the backup */
+async function rebuildSegment(options: RebuildOptions, finding: Finding, prefersBackup: boolean): Promise<Rebuilt> {
+  const { log, log: { fence: { disk, folder } }, backup } = options;
+  const { segment, isUnconfirmed, readError } = finding;
+  const stored = await Array.fromAsync(copiesOf(options, segment), (copy) => storedCopy(options, finding, copy));
+  const accepted = acceptedOf(options, finding);
+  const local = isUnconfirmed && !accepted
+    ? []
+    : [{ ...finding.copy, firstOffset: prefersBackup ? backup!.endOffset : 0 }];
+  const saved = segment.aborted ?? await readAborted(disk, segment);
+  const aborted = saved instanceof AbortedTransactions ? saved.entries() : null;
+  const dispensable = [{ firstOffset: 0, endOffset: log.logStartOffset }, ...accepted ? shownOffsets(accepted) : []];
+  // A log that has lost its list of segments begins with an invented name, and the backup knows the true one.
+  const first = stored[0]?.baseOffset < segment.baseOffset && segment === log.segments[0] ? stored[0] : segment;
+  const names = [first, ...stored.filter(({ baseOffset }) => baseOffset > segment.baseOffset)];
+  const files: NewFile[] = [];
+  const gaps: OffsetRange[] = [];
+  let isOther = false;
+  for (const [at, { epoch, baseOffset }] of names.entries()) {
+    const part = { baseOffset, endOffset: names[at + 1]?.baseOffset ?? finding.endOffset };
+    const stemPath = `${folder}/${segmentStem(epoch, baseOffset)}`;
+    const same = stored.find((copy) => copy.baseOffset === baseOffset && copy.endOffset === part.endOffset);
+    const index = same && aborted === null ? await backup!.file(segmentFileName(same.stem, "txnindex")) : undefined;
+    const isNewVersion = names.length > 1 || (prefersBackup && segment.mayBeCompacted);
+    const known = { ...part, fingerprint: isNewVersion ? null : segment.fingerprint, givenUp: segment.givenUp };
+    if (options.isTiered && same?.stub?.tiered && finding.copy.bytes === 0 && segment.givenUp.length === 0) {
+      const check = await checkFile(same.file, same.bytes, known);
+      if (check.gaps.length === 0 && check.mismatch === null) {
+        files.push({ stemPath, content: same.stub, fingerprint: null, aborted: index });
+        continue;
+      }
+    }
+    const copies = [...stored, ...local];
+    const content = await options.temporaryFor(`${stemPath}.log`, Math.max(...copies.map(({ bytes }) => bytes), 0));
+    const written = await salvage(
+      { segment: part, copies, aborted: aborted ?? [], givenUp: segment.givenUp, dispensable },
+      await disk.open(content, "create"),
+    );
+    gaps.push(...written.gaps);
+    const { fingerprint, mismatch } = await checkFile(
+      { read: (position, into) => readAt(disk, content, position, into) },
+      written.sizeBytes,
+      known,
+    );
+    const dropsRecords = written.gaps.some((gap) => intersection(dispensable, gap).length > 0);
+    isOther ||= mismatch !== null && !dropsRecords;
+    Object.assign(fingerprint, { bytes: written.sizeBytes, isCompacted: segment.mayBeCompacted });
+    files.push({ stemPath, content, fingerprint, aborted: index });
+  }
+  const damaged = difference(gaps, dispensable);
+  const result = { finding, gaps, givenUp: [], undoesCompaction: false };
+  if (isOther) return { ...result, gaps: finding.gaps, files: [] };
+  if (damaged.length === 0) return { ...result, files, givenUp: gaps };
+  // Less damage is worth a new file, which the segment's fingerprint still recognizes. The backup can then go on.
+  const isBetter = difference(gaps, finding.gaps).length === 0 &&
+    difference(finding.loss?.offsets ?? [], gaps).length > 0;
+  const isPlain = files.length === 1 && !(prefersBackup || isUnconfirmed || accepted || readError) &&
+    segment.endOffset !== Infinity && difference(gaps, damaged).length === 0;
+  return { ...result, files: isBetter && isPlain ? [{ ...files[0], fingerprint: null }] : [] };
+}
+
+/** Returns a segment of the backup. Reading it downloads only the blocks that the volume lacks. */
+async function storedCopy({ log, backup }: RebuildOptions, { segment, copy }: Finding, stored: BackedUpSegment) {
+  const stub = await backup!.stub(stored.stem);
+  const blocks = blocksOf(stub?.extents ?? []);
+  const file = concatenated(blocks, async (block: Block) => {
+    if (log.isStopped()) throw new DiskError("closed", "heal", log.fence.folder);
+    const local = new Uint8Array(block.length);
+    if (stored.baseOffset === segment.baseOffset && !segment.isRemote) await copy.file.read(block.start, local);
+    return matchesExtent(block, local) ? local : await backup!.extent(block) ?? local.fill(0);
+  });
+  return { ...stored, stub, file, bytes: lengthOf(blocks) };
+}
