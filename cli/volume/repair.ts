@@ -35,7 +35,7 @@ export function repairCommand({ terminal, environment, giveUp, confirm }: Comman
         if (repairs.length < damages.length) {
           throw new CommandFailure("some damage remains; follow the instructions above");
         }
-        terminal.out("Repaired. Running brokers continue by themselves.\n");
+        terminal.out("Repaired. Running brokers continue by themselves within seconds.\n");
       } catch (error) {
         if (!(error instanceof DiskError)) throw error;
         throw new CommandFailure(errorText(error));

@@ -267,24 +267,22 @@ export function brokerProblems(
 }
 
 function damageTexts({ partition, lost, undecided }: PartitionDamage, dataFolder: string): string[] {
-  const texts: string[] = [];
+  // Lost records may bring the outcome of a transaction back, so advise no deletion while there are any.
   if (lost.length > 0) {
     const further = lost.length > LISTED_RANGES ? " and others" : "";
-    texts.push(
+    return [
       `${partition} lacks ${offsetsText(lost.slice(0, LISTED_RANGES))}${further}: ${repairAdvice(dataFolder)} ` +
-        "to see which files to put back, or to give the records up",
-    );
+      "to see which files to put back, or to give the records up",
+    ];
   }
-  if (undecided.length > 0) {
-    const { firstOffset } = undecided[0];
-    const { endOffset } = undecided.at(-1)!;
-    texts.push(
-      `${partition} may have lost the outcome of a transaction, so read_committed consumers stop at offset ` +
-        `${firstOffset}: move them to ${endOffset}, and then run ` +
-        `kaas delete-records --topic ${partition.replace("/", ":")} --before-offset ${endOffset}`,
-    );
-  }
-  return texts;
+  if (undecided.length === 0) return [];
+  const { firstOffset } = undecided[0];
+  const { endOffset } = undecided.at(-1)!;
+  return [
+    `${partition} may have lost the outcome of a transaction, so read_committed consumers stop at offset ` +
+    `${firstOffset}: move them to ${endOffset}. To delete all earlier records too, run ` +
+    `kaas delete-records --topic ${partition.replace("/", ":")} --before-offset ${endOffset}`,
+  ];
 }
 
 /** Checks a controller's readiness. A standby is as ready as the active one. */

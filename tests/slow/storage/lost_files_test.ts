@@ -97,7 +97,9 @@ lossTest("Aborted records are not served if their file is put back after an unde
   await until(async () => (await broker.wire.listOffset("t", -1)).offset === 6, "the marker");
   await broker.write("cdef");
   const { path, copy } = await lose(broker, "terminate", 1);
-  await broker.accept(/gives up offsets 2 to 5,/);
+  // The marker may come back with the file, so health must not advise deleting records yet.
+  await broker.reports(/^(?![^]*delete-records)[^]*t\/0 lacks offsets 2 to 5/);
+  await broker.accept(/gives up offsets 2 to 5,.* read_committed consumers stop/);
   await broker.isWhole();
   await broker.says("topics delete t --yes");
   await broker.says("topics undelete t");
