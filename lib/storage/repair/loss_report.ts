@@ -82,9 +82,9 @@ export class LossError extends DiskError {
     this.mayPass = losses.some(({ mayPass }) => mayPass);
     const offsets = losses.flatMap(shownOffsets);
     const purpose = offsets.length > 0 ? `give up ${offsetsText(offsets)}` : "use what is there";
-    const advice = this.mayPass ? "kaas keeps trying. Only if the error stays, put" : "Put";
-    this.message =
-      `in ${folder}, ${losses.map(({ problem }) => problem).join("; ")}. ${advice} the right files back, ` +
-      `or ${repairAdviceAt(folder)} to ${purpose}`;
+    const problems = losses.map(({ problem }) => problem).join("; ");
+    const waiting = this.mayPass ? " kaas keeps trying, so act only if the error stays." : "";
+    const advice = `Put the right files back, or ${repairAdviceAt(folder)} to ${purpose}`;
+    this.message = `in ${folder}, ${problems}.${waiting} ${advice}`;
   }
 }

@@ -299,7 +299,7 @@ for (const way of ["--bootstrap", "--data"]) {
     await acls("remove *", 1);
     await acls("remove * --deny --yes");
     await reads(0);
-    assert.match(await acls("remove alice --write"), /removed 2 ACLs/);
+    assert.match(await acls("remove alice --write --yes"), /removed 2 ACLs/);
     for (const wrong of ["--read", "--topic t* --read", "--topic t --operation fly", "--topic t --read --host pc"]) {
       await acls(`deny alice ${wrong}`, 2);
     }
