@@ -249,6 +249,8 @@ Deno.test("A passing I/O error on any one file is not reported as a loss, and he
       });
       assert.deepEqual(await answersOf(wire, producerId, () => false), right);
       await until(async () => (await tryAdmin("health", wire)).code === 0, "health to recover", 30_000);
+      // A leader that has rebuilt an unreadable index saves it when it stops.
+      await until(() => performance.now() >= (endMs ??= 0), "the error to end");
       assert.deepEqual(logged.filter((line) => /lost|damaged|missing/.test(JSON.stringify(line))), []);
     });
   }
