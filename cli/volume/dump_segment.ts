@@ -32,8 +32,9 @@ export function dumpSegmentCommand({ terminal, giveUp }: CommandContext, endWith
       const dump = new Dump(terminal, options.json === true, options.records === true);
       for (const path of paths) {
         if (paths.length > 1) dump.begin(path);
-        if (basename(path).startsWith(SHARE_PREFIX)) terminal.err(`skipped ${path}: it has the state of share groups\n`);
-        else await dumpFile(path, dump);
+        if (basename(path).startsWith(SHARE_PREFIX)) {
+          terminal.err(`skipped ${path}: it has the state of share groups\n`);
+        } else await dumpFile(path, dump);
       }
       if (dump.failed) endWith(exitCode.failure);
     });

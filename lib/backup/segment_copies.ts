@@ -82,7 +82,8 @@ export async function* backedUpLogs(
       yield {
         segments: boundedSegments(image),
         endOffset: image.logEndOffset,
-        mayHaveAborted: segments.some((one) => one.mayHaveAborted) || producers.some(isInTransaction) || Boolean(missing),
+        mayHaveAborted: segments.some((one) => one.mayHaveAborted) || producers.some(isInTransaction) ||
+          Boolean(missing),
         isLatest,
         async stub(stem) {
           const node = log.files.get(segmentFileName(stem, "remote"));

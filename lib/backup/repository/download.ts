@@ -105,7 +105,9 @@ export async function downloadLog(target: Target, log: StoredLog, selection: Log
     // A leader that rebuilds a transaction index must know that these offsets may have had markers.
     ...gaps.length > 0 && { givenUp: union([...log.image.givenUp ?? [], ...gaps]) },
     segments: segments.map((one) =>
-      salvagedBytes.has(one.stem) ? { ...one, bytes: salvagedBytes.get(one.stem)!, isDamaged: false, fingerprint: undefined } : one
+      salvagedBytes.has(one.stem)
+        ? { ...one, bytes: salvagedBytes.get(one.stem)!, isDamaged: false, fingerprint: undefined }
+        : one
     ),
   };
 }
@@ -136,5 +138,10 @@ async function downloadRemains(
     async (extent) => await readExtent(repository.store, extent).catch(ignoreLost) ?? new Uint8Array(extent.length),
   );
   const file = await disk.open(`${folder}/${segmentFileName(segment.stem, "log")}`, "create");
-  return await salvage({ segment, copies: [{ ...segment, file: source, bytes: lengthOf(extents) }], aborted, givenUp: image.givenUp }, file);
+  return await salvage({
+    segment,
+    copies: [{ ...segment, file: source, bytes: lengthOf(extents) }],
+    aborted,
+    givenUp: image.givenUp,
+  }, file);
 }

@@ -51,7 +51,9 @@ export class Healer {
     }
     if (clock.monotonicMs() < this.#nextRepairCheckMs) return;
     this.#nextRepairCheckMs = clock.monotonicMs() + REPAIR_CHECK_MS;
-    for (const partition of [...partitions.all()].filter((one) => one.awaitsRepair || one.servingLog?.lostOffsets.length)) {
+    for (
+      const partition of [...partitions.all()].filter((one) => one.awaitsRepair || one.servingLog?.lostOffsets.length)
+    ) {
       await partition.unlessHung(this.#healIfChanged(partition).catch(ignoreDiskError));
     }
   }
@@ -117,7 +119,8 @@ export class Healer {
       if (partition.isLeaving) return;
       const isLoss = error instanceof LossError;
       if (!isLoss) logger.error("healing failed", { ...named, problem: errorText(error, { forPeople: true }) });
-      const backoff = this.#retries.get(partition)?.backoff ?? new Backoff({ minMs: 500, maxMs: isLoss ? 5000 : 30_000 });
+      const backoff = this.#retries.get(partition)?.backoff ??
+        new Backoff({ minMs: 500, maxMs: isLoss ? 5000 : 30_000 });
       const nowMs = clock.monotonicMs();
       const pauseMs = Math.max(backoff.nextMs(), isLoss ? (nowMs - beganMs) * PAUSE_FACTOR : 0);
       this.#retries.set(partition, { backoff, atMs: nowMs + pauseMs });

@@ -15,7 +15,14 @@
 import { repairAdviceAt } from "../../base/advice.ts";
 import type { Clock } from "../../base/clock.ts";
 import type { DataFolders } from "../../cluster/topics/data_folders.ts";
-import { LOSS_NAME, neededWals, pendingWalPointers, segmentFileName, SIDE_FILES, walPointerName } from "../../partition_state.ts";
+import {
+  LOSS_NAME,
+  neededWals,
+  pendingWalPointers,
+  segmentFileName,
+  SIDE_FILES,
+  walPointerName,
+} from "../../partition_state.ts";
 import { readPartitionFolder } from "../../storage/takeover/partition_folder.ts";
 import { WalReader } from "../../storage/wal/wal_reader.ts";
 import { readWalReplay } from "../../storage/wal/wal_replay.ts";

@@ -112,7 +112,8 @@ export class LogCut implements Disposable {
       segments,
       shares: [...shares],
       // Even if that file is lost, the backup must not take compaction for damage.
-      cleaner: cleaner?.value ?? (all.some((one) => one.fingerprint?.isCompacted) ? { cleanedUpTo: 0, horizonMs: null } : null),
+      cleaner: cleaner?.value ??
+        (all.some((one) => one.fingerprint?.isCompacted) ? { cleanedUpTo: 0, horizonMs: null } : null),
       beyondRepair,
       ...missing.length > 0 && { missing },
       ...givenUp.length > 0 && { givenUp },
@@ -126,7 +127,10 @@ export class LogCut implements Disposable {
     const isDamaged = damage.isDamaged(segment);
     const isGrowing = segment === this.#active;
     // Leave out what a deposed leader has written to the offsets of a missing segment.
-    const sealedBytes = Math.min(segment.sizeBytes, (precedesLoss && (segment.fingerprint ?? segment.listed).bytes) || Infinity);
+    const sealedBytes = Math.min(
+      segment.sizeBytes,
+      (precedesLoss && (segment.fingerprint ?? segment.listed).bytes) || Infinity,
+    );
     const bytes = isGrowing ? this.#activeBytes : sealedBytes;
     if (names.every((name) => name.endsWith("index"))) {
       damage.suspect(segment);
@@ -139,7 +143,12 @@ export class LogCut implements Disposable {
     const fingerprint = isGrowing ? this.#activeFingerprint : segment.fingerprint?.toString();
     const abortedChecksum = segment.aborted?.checksum(this.#end.logEndOffset) ?? segment.listed.abortedChecksum;
     const image = { epoch, baseOffset, bytes, isGrowing, isDamaged, mayHaveAborted, files };
-    return { ...image, ...fingerprint && { fingerprint }, ...mayHaveAborted && { abortedChecksum }, ...sparseIndex && { sparseIndex } };
+    return {
+      ...image,
+      ...fingerprint && { fingerprint },
+      ...mayHaveAborted && { abortedChecksum },
+      ...sparseIndex && { sparseIndex },
+    };
   }
 
   [Symbol.dispose](): void {

@@ -144,7 +144,11 @@ export async function writeLog(
   }
   const missing = image.missing?.filter(({ baseOffset }) => baseOffset < logEndOffset) ?? [];
   const missingAborts = missing.filter(({ aborted }) => aborted.length > 0);
-  const lacking = missing.map((one) => ({ ...one, bytes: 0, mayHaveAborted: one.aborted.length > 0 || one.abortedChecksum }));
+  const lacking = missing.map((one) => ({
+    ...one,
+    bytes: 0,
+    mayHaveAborted: one.aborted.length > 0 || one.abortedChecksum,
+  }));
   const listed = [...segments, ...lacking].sort((a, b) => a.baseOffset - b.baseOffset);
   const indexed = listed.filter(({ mayHaveAborted }) => mayHaveAborted);
   const lastName = logNameOf({ epoch, baseOffset: logEndOffset });
