@@ -4,8 +4,8 @@
  * batch does not, because a broker may still be writing it.
  */
 
-import { Command } from "@commander-js/extra-typings";
 import { basename } from "node:path";
+import { Command } from "@commander-js/extra-typings";
 import { CommandFailure } from "../../lib/base/command_errors.ts";
 import { exactJson, type Int64 } from "../../lib/base/int64.ts";
 import { SHARE_PREFIX } from "../../lib/partition_state.ts";

@@ -156,7 +156,8 @@ async function replayIntoCopy(
 ): Promise<void> {
   const { disk, folder } = fence;
   const { state, names } = await readPartitionFolder(disk, folder);
-  const [pointers, last] = [pendingWalPointers(state), state.live.at(-1)];
+  const pointers = pendingWalPointers(state);
+  const last = state.live.at(-1);
   const source = { disk, clock, walReader: new WalReader(), folder: origin };
   const { patches, damagedPaths, isEndKnown } = await readWalReplay(source, pointers, last);
   // Only a takeover can settle a loss, and only while the partition is in the same data folder as the WAL.
