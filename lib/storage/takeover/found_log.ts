@@ -52,7 +52,8 @@ export async function readLog(takeover: Takeover, entries: readonly Entry[]): Pr
 
   const backedUp = backup && await backup.offsets();
   // Other programs do not record every deletion, and their side files may name offsets that were never synced.
-  const ownManifest = isOwn(checkpoint) || manifest?.segments !== undefined ? manifest : null;
+  const hasOwnKeys = manifest?.segments !== undefined || manifest?.fingerprintEpoch !== undefined;
+  const ownManifest = isOwn(checkpoint) || hasOwnKeys ? manifest : null;
   const isStartKnown = isOwn(checkpoint) || names.has(BEGUN_NAME) || backedUp !== undefined;
   const logStartOffset = manifest?.logStartOffset ?? checkpoint?.logStartOffset ?? backedUp?.firstOffset ?? 0;
   const isCompacted = config.compacts || names.has(CLEANER_CHECKPOINT_NAME);
