@@ -1,4 +1,3 @@
-import { backupStateFile } from "../backup/backup_state.ts";
 import { offsetsText, union } from "../base/offset_range.ts";
 import type { DataFolders } from "../cluster/topics/data_folders.ts";
 import { pendingWalPointers } from "../partition_state.ts";
@@ -15,23 +14,17 @@ import { type Damage, partitionsOf } from "./damage.ts";
 
 const MAY_PASS = "If the error may pass, do not repair: brokers keep trying.";
 const PUT_BACK = "If you have the right files, put them back instead.";
-const IN_BACKUP = "Brokers heal only from base backups. First see whether an incremental backup has these records: " +
-  "kaas topics restore TOPIC --from backup --to-datetime TIME.";
 const UNDECIDED = "If a transaction may have ended there, read_committed consumers stop at its first record, and " +
   "kaas health says how to go on.";
 
 /** Finds the losses that leaders have recorded, and the damaged write-ahead logs that no leader has read yet. */
 export async function findLostRecords(disk: Disk, folders: DataFolders): Promise<Damage[]> {
   const walReader = new WalReader();
-  const hasBackups = Boolean((await backupStateFile(disk, folders.home).read()).value?.backups.length);
   const damages: Damage[] = [];
   for await (const { partition, folder, isDeleted } of partitionsOf(disk, folders)) {
     const losses = await recordedLosses(disk, folder);
     if (losses.length > 0) {
-      const effect = effectOf(partition, losses, {
-        hasBackups,
-        hasTransactions: await mayHaveTransactions(disk, folder),
-      });
+      const effect = effectOf(partition, losses, await mayHaveTransactions(disk, folder));
       damages.push({ files: [folder], effect, repair: () => acceptLosses(disk, folder, losses) });
       continue;
     }
@@ -45,11 +38,7 @@ export async function findLostRecords(disk: Disk, folders: DataFolders): Promise
   return damages;
 }
 
-function effectOf(
-  partition: string,
-  losses: readonly Loss[],
-  { hasBackups, hasTransactions }: { readonly hasBackups: boolean; readonly hasTransactions: boolean },
-): string {
+function effectOf(partition: string, losses: readonly Loss[], hasTransactions: boolean): string {
   const offsets = union(losses.flatMap(shownOffsets));
   const givesUp = offsets.length > 0;
   const actions = [
@@ -60,7 +49,6 @@ function effectOf(
     `In ${partition}, ${losses.map(({ problem }) => problem).join("; ")}.`,
     losses.some(({ mayPass }) => mayPass) && MAY_PASS,
     PUT_BACK,
-    givesUp && hasBackups && IN_BACKUP,
     `Repairing ${actions.filter(Boolean).join(", and ") || "replaces the file"}. That cannot be undone.`,
     givesUp && hasTransactions && UNDECIDED,
   ].filter(Boolean).join(" ");
@@ -73,6 +61,8 @@ async function mayHaveTransactions(disk: Disk, folder: string): Promise<boolean>
 
 async function damagedWalFiles(disk: Disk, folder: string, walReader: WalReader): Promise<string[]> {
   const { state } = listedPartitionFolder(await listIfExists(disk, folder));
-  const { damagedPaths } = await readWalReplay({ disk, folder, walReader }, pendingWalPointers(state), undefined);
+  // One reading of an intact log serves all partitions.
+  const source = { disk, folder, walReader, assignedMs: -Infinity };
+  const { damagedPaths } = await readWalReplay(source, pendingWalPointers(state), undefined);
   return [...damagedPaths];
 }

@@ -2,14 +2,16 @@
 
 import type { BrokerConfig } from "../config/broker_config.ts";
 import { segmentFileName } from "../partition_state.ts";
-import { boundedSegments, isInTransaction } from "../storage/image/log_image.ts";
+import { boundedSegments, EMPTY_IMAGE, isInTransaction } from "../storage/image/log_image.ts";
 import type { SegmentCopies } from "../storage/log/tiering.ts";
 import { ignoreLost } from "../storage/remote/object_store.ts";
 import { isStubName } from "../storage/remote/stub.ts";
-import type { BackedUpLog } from "../storage/repair/rebuild.ts";
+import type { BackedUpLog, WantedBatches } from "../storage/repair/rebuild.ts";
 import type { ReadOnlyDisk } from "../volume/disk/disk.ts";
 import { backupStateFile, earlierKeys, latestBackup, repositoryUrl } from "./backup_state.ts";
-import { partitionPath, type StoredLog } from "./repository/layout.ts";
+import { logKey } from "./increments/increment.ts";
+import { type Gap, isHole, partitionPath, type StoredLog } from "./repository/layout.ts";
+import type { Lineage } from "./repository/promotions.ts";
 import type { FoundBackup } from "./repository/repository.ts";
 import type { Stores } from "./store_work.ts";
 
@@ -18,6 +20,23 @@ export interface CopiesOptions {
   readonly config: BrokerConfig;
   readonly stores: Stores;
   readonly dataFolder: string;
+}
+
+interface NamedPartition {
+  readonly topic: string;
+  readonly topicId: string;
+  readonly index: number;
+}
+
+/** Where the latest base backup is. */
+interface Place {
+  readonly url: string;
+  readonly key: string;
+  /** Of the earlier base backups, newest first. */
+  readonly earlierKeys: readonly string[];
+  readonly lineage: Lineage;
+  /** False if the backup is the one from which this cluster was restored. */
+  readonly isOwn: boolean;
 }
 
 /**
@@ -59,15 +78,12 @@ export async function latestCopies(
  * earlier backup only after meeting a lost object. Throws if the latest backup itself is missing, since its volume may
  * only be unmounted.
  */
-export async function* backedUpLogs(
-  options: CopiesOptions,
-  topicId: string,
-  index: number,
-): AsyncIterable<BackedUpLog> {
+export async function* backedUpLogs(options: CopiesOptions, partition: NamedPartition): AsyncIterable<BackedUpLog> {
   const { stores } = options;
   const place = await findLatest(options);
   if (place === undefined) return;
   const { url } = place;
+  const path = partitionPath(partition.topicId, partition.index);
   for (const key of [place.key, ...place.earlierKeys]) {
     let hasMetLoss = false;
     const noteLoss = (error: unknown) => {
@@ -76,33 +92,59 @@ export async function* backedUpLogs(
     };
     const isLatest = key === place.key;
     const backup = await stores.backup(url, key).catch(isLatest ? undefined : noteLoss);
-    const log = backup && await stores.log(backup, partitionPath(topicId, index)).catch(noteLoss);
-    if (log) {
-      const { image, image: { segments, missing, producers } } = log;
-      yield {
-        segments: boundedSegments(image),
-        endOffset: image.logEndOffset,
-        mayHaveAborted: segments.some((one) => one.mayHaveAborted) || producers.some(isInTransaction) ||
-          Boolean(missing),
-        isLatest,
-        async stub(stem) {
-          const node = log.files.get(segmentFileName(stem, "remote"));
-          return node && await stores.stub(url, node).catch(noteLoss);
-        },
-        async file(name) {
-          const node = log.files.get(name);
-          return node && await stores.content(url, node).catch(noteLoss);
-        },
-        extent: (extent) => stores.extent(url, extent).catch(noteLoss),
-      };
-    }
+    const log = backup && await stores.log(backup, path).catch(noteLoss);
+    if (hasMetLoss) continue;
+    // A topic that is newer than the base backup may still be in the incremental backups.
+    const image = log?.image ?? EMPTY_IMAGE;
+    const { segments, missing = [], producers } = image;
+    yield {
+      segments: boundedSegments(image).map((one) => {
+        const next = missing.find(({ baseOffset }) => baseOffset > one.baseOffset);
+        return { ...one, endOffset: Math.min(one.endOffset, next?.baseOffset ?? Infinity) };
+      }),
+      endOffset: image.logEndOffset,
+      mayHaveAborted: segments.some((one) => one.mayHaveAborted) || producers.some(isInTransaction) ||
+        missing.length > 0,
+      isLatest,
+      async stub(stem) {
+        const node = log?.files.get(segmentFileName(stem, "remote"));
+        return node && await stores.stub(url, node).catch(noteLoss);
+      },
+      async file(name) {
+        const node = log?.files.get(name);
+        return node && await stores.content(url, node).catch(noteLoss);
+      },
+      extent: (extent) => stores.extent(url, extent).catch(noteLoss),
+      laterBatches: async (wanted) => await laterBatches(stores, place, partition, wanted).catch(ignoreLost) ?? [],
+    };
     if (!hasMetLoss) return;
   }
 }
 
-async function findLatest({ disk, config, dataFolder }: CopiesOptions) {
+/**
+ * Searches the incremental backups that follow the last base backup of a partition. That is not the latest base backup
+ * if the partition was offline or damaged then, and was kept as an earlier one had it.
+ */
+async function laterBatches(stores: Stores, place: Place, partition: NamedPartition, wanted: WantedBatches) {
+  const isKept = (gap: Gap) => gap.topic === partition.topic && gap.partition === partition.index && !isHole(gap);
+  const search = { ...wanted, key: logKey(partition.topicId, partition.index) };
+  let last: number | undefined;
+  for (const key of place.isOwn ? [place.key, ...place.earlierKeys] : []) {
+    const backup = await stores.backup(place.url, key);
+    const { gaps } = await stores.coverage(backup);
+    if (!gaps.some(isKept)) return await stores.findBatches(backup, place.lineage, { ...search, last });
+    last = backup.chain?.after;
+  }
+  return [];
+}
+
+async function findLatest({ disk, config, dataFolder }: CopiesOptions): Promise<Place | undefined> {
   const state = (await backupStateFile(disk, dataFolder).read()).value;
   const place = state && latestBackup(state);
-  return place &&
-    { ...place, earlierKeys: earlierKeys(state.backups), isOwn: place.url === repositoryUrl(config, state) };
+  return place && {
+    ...place,
+    earlierKeys: earlierKeys(state.backups),
+    lineage: state.takeover?.lineage ?? [],
+    isOwn: place.url === repositoryUrl(config, state),
+  };
 }

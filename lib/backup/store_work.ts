@@ -12,10 +12,12 @@ import { type Extent, readExtent } from "../storage/remote/extent.ts";
 import { fileStore } from "../storage/remote/file_store.ts";
 import { emptyStore, ignoreLost, type ObjectStore, StoreError } from "../storage/remote/object_store.ts";
 import type { Stub } from "../storage/remote/stub.ts";
+import type { BatchRun } from "../storage/repair/rebuild.ts";
 import { type Disk, ignoreDiskError, ignoreGone } from "../volume/disk/disk.ts";
 import { compactJson } from "../volume/disk/json_file.ts";
 import { assess, type Assessment, type AssessmentQuery } from "./assessment.ts";
 import { type GcBasis, type GcPlan, planGc } from "./garbage_collection.ts";
+import { type BatchSearch, findBatches } from "./increments/batch_search.ts";
 import { Chain } from "./increments/chain.ts";
 import { type ChainEnd, readChainEnd } from "./increments/chain_end.ts";
 import { type History, readHistory } from "./increments/history.ts";
@@ -272,6 +274,11 @@ export class StoreWork {
     const bytes = await store.get(INCREMENTS + name).catch(ignoreLost);
     const id = bytes ? await Promise.try(decodeIncrement, bytes).then(({ id }) => id, () => null) : null;
     return { number: numberOfIncrement(name), id };
+  }
+
+  /** See {@link findBatches}. */
+  async findBatches(backup: FoundBackup, lineage: Lineage, search: BatchSearch): Promise<BatchRun[]> {
+    return await findBatches(new Chain(await this.#open(backup.url), backup, lineage), search);
   }
 
   /** See {@link Replay}. */

@@ -106,7 +106,7 @@ export class Healer {
     try {
       await partition.heal({
         readsRemote,
-        backups: () => hasBackups ? backedUpLogs(this.options, partition.topicId, partition.index) : [],
+        backups: () => hasBackups ? backedUpLogs(this.options, partition) : [],
         storedExtent: (url, extent) => stores.extent(url, extent).catch(ignoreLost),
         hasFreeSpace: async (bytes) => await hasFreeSpace(disk, config, await partition.located(), bytes),
         onHealed: (file) => {

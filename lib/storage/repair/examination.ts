@@ -145,7 +145,8 @@ async function judge(
   errorSoFar: () => DiskError | undefined,
 ): Promise<Finding> {
   const { baseOffset, givenUp, mayBeCompacted, fingerprint: known } = segment;
-  const tail = segment.endOffset === Infinity ? log.tail : undefined;
+  const before = earlier.filter((one) => intersection(one.doubted, rangeOf(segment)).length > 0);
+  const tail = segment.endOffset === Infinity && log.tail ? withEarlierLosses(log.tail, before) : undefined;
   const copy = tail ? await lastCopy(segment, content, tail) : { ...content, baseOffset, endOffset: segment.endOffset };
   const check = content.gaps === undefined
     ? await checkFile(copy.file, copy.bytes, { ...copy, fingerprint: known, givenUp, mayBeCompacted })
@@ -153,7 +154,6 @@ async function judge(
   const readError = errorSoFar() ?? tail?.replay.readError;
   const doubted = earlier.flatMap(({ doubted }) => intersection(doubted, rangeOf(segment)));
 
-  const before = earlier.filter((one) => intersection(one.doubted, rangeOf(segment)).length > 0);
   // A takeover that is interrupted leaves the same traces as a crashed leader.
   const wasClosed = tail?.mayHaveGrown === false || (tail !== undefined && before.some((one) => one.wasClosed));
   const lacksEnd = tail !== undefined && (errorSoFar() !== undefined || isCutShort(tail, content, copy));
@@ -192,6 +192,13 @@ async function judge(
     found: `${content.isMissing ? "no file" : check.fingerprint} ${offsetsText(gaps)}`,
   };
   return { ...finding, readError, loss: offsets.length > 0 || isUnconfirmed || (tail && errorSoFar()) ? loss : null };
+}
+
+/** Offsets that were lost had been synced. That stays known if more damage takes the batch that has shown it. */
+function withEarlierLosses(tail: LogTail, losses: readonly EarlierLoss[]): LogTail {
+  const lost = losses.flatMap(({ doubted, isEndUnknown }) => isEndUnknown ? [] : doubted);
+  const unproven = lost.map(({ endOffset }) => endOffset).filter((endOffset) => endOffset > tail.replay.syncedOffset);
+  return { ...tail, syncedOffset: Math.max(tail.syncedOffset, ...unproven) };
 }
 
 /** Returns the last segment of a log that is being taken over, without a torn tail. */

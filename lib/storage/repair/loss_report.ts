@@ -13,6 +13,8 @@ import { type Disk, DiskError, type ReadOnlyDisk } from "../../volume/disk/disk.
 import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
 import { readManifest } from "../side_files/manifest.ts";
 
+const NAMED_RANGES = 8;
+
 const ranges = z.array(z.object({ firstOffset: z.int(), endOffset: z.int() })).readonly();
 const loss = z.object({
   /** The name of the segment's .log file. */
@@ -81,7 +83,10 @@ export class LossError extends DiskError {
     super("io", "take over", folder);
     this.mayPass = losses.some(({ mayPass }) => mayPass);
     const offsets = losses.flatMap(shownOffsets);
-    const purpose = offsets.length > 0 ? `give up ${offsetsText(offsets)}` : "use what is there";
+    // A lost file of a write-ahead log leaves thousands of gaps. `kaas repair` lists them all.
+    const more = offsets.length > NAMED_RANGES ? `, and ${offsets.length - NAMED_RANGES} more ranges` : "";
+    const givenUp = offsetsText(offsets.slice(0, NAMED_RANGES)) + more;
+    const purpose = offsets.length > 0 ? `give up ${givenUp}` : "use what is there";
     const problems = losses.map(({ problem }) => problem).join("; ");
     const waiting = this.mayPass ? " kaas keeps trying, so act only if the error stays." : "";
     const advice = `Put the right files back, or ${repairAdviceAt(folder)} to ${purpose}`;

@@ -6,7 +6,7 @@
  * version is used only together with the backup's version of all later segments, which *undoes* compaction.
  */
 
-import { difference, intersection, type OffsetRange, rangeOf } from "../../base/offset_range.ts";
+import { difference, intersection, type OffsetRange, rangeOf, rangesFrom } from "../../base/offset_range.ts";
 import { segmentFileName, type SegmentName, segmentStem } from "../../partition_state.ts";
 import { readAt } from "../../volume/disk/copy_file.ts";
 import { DiskError } from "../../volume/disk/disk.ts";
@@ -28,7 +28,7 @@ import { readAborted } from "../segment/load_aborted.ts";
 import type { Segment } from "../segment/segment.ts";
 import type { ExaminedLog, Finding } from "./examination.ts";
 import { type Loss, shownOffsets } from "./loss_report.ts";
-import { salvage } from "./salvage.ts";
+import { salvage, type SegmentCopy } from "./salvage.ts";
 
 /** A log in a backup. Methods resolve to undefined for a lost object, and throw `StoreError` for other failures. */
 export interface BackedUpLog {
@@ -40,6 +40,22 @@ export interface BackedUpLog {
   stub(stem: string): Promise<Stub | undefined>;
   file(name: string): Promise<Uint8Array | undefined>;
   extent(extent: Extent): Promise<Uint8Array | undefined>;
+  /** Returns the wanted batches that the incremental backups have. */
+  laterBatches(wanted: WantedBatches): Promise<readonly BatchRun[]>;
+}
+
+/** Incremental backups name no files. A leader epoch and an offset identify a record, even if offsets were reused. */
+export interface WantedBatches {
+  readonly epoch: number;
+  /** Ascending, and not empty. */
+  readonly offsets: readonly OffsetRange[];
+}
+
+/** Batches with consecutive offsets. */
+export interface BatchRun {
+  readonly baseOffset: number;
+  endOffset: number;
+  readonly extents: Extent[];
 }
 
 interface BackedUpSegment extends SegmentName {
@@ -93,8 +109,9 @@ export async function rebuild(options: RebuildOptions, findings: readonly Findin
   for (const finding of findings.filter(({ segment }) => !undone.some((one) => one.finding.segment === segment))) {
     const usable = hasOtherVersion(options, finding.segment) ? { ...options, backup: undefined } : options;
     const isAltered = await differsFromBackup(usable, finding);
-    const isWanted = isAltered || needsBackup(usable, finding) || needsNoBackup(usable, finding);
-    if (isWanted) results.push(await rebuildSegment(usable, finding, isAltered));
+    const later = await laterCopies(usable, finding);
+    const isWanted = isAltered || later.length > 0 || needsBackup(usable, finding) || needsNoBackup(usable, finding);
+    if (isWanted) results.push(await rebuildSegment(usable, finding, isAltered, later));
   }
   return [...results, ...undone].sort((a, b) => a.finding.segment.baseOffset - b.finding.segment.baseOffset);
 }
@@ -128,9 +145,25 @@ function hasOtherVersion(options: RebuildOptions, segment: Segment): boolean {
   return !isSame || copy.baseOffset !== segment.baseOffset || copy.endOffset !== segment.endOffset;
 }
 
-function needsBackup(options: RebuildOptions, { segment, loss, isUnconfirmed }: Finding): boolean {
-  const wanted = isUnconfirmed ? [rangeOf(segment)] : loss?.offsets ?? [];
-  return copiesOf(options, segment).some((copy) => intersection(wanted, rangeOf(copy)).length > 0);
+/** Returns the offsets for which the volume has no batches that can be trusted. */
+function wantedBy({ segment, loss, isUnconfirmed }: Finding): readonly OffsetRange[] {
+  return isUnconfirmed ? [rangeOf(segment)] : loss?.offsets ?? [];
+}
+
+function needsBackup(options: RebuildOptions, finding: Finding): boolean {
+  return copiesOf(options, finding.segment).some((copy) => intersection(wantedBy(finding), rangeOf(copy)).length > 0);
+}
+
+/** Incremental backups have the records as they were produced, so they are of no use for a compacted segment. */
+async function laterCopies(options: RebuildOptions, finding: Finding): Promise<SegmentCopy[]> {
+  const { backup } = options;
+  const offsets = rangesFrom(wantedBy(finding), backup?.endOffset ?? Infinity);
+  if (offsets.length === 0 || finding.segment.mayBeCompacted) return [];
+  return (await backup!.laterBatches({ epoch: finding.segment.epoch, offsets })).map((run) => ({
+    ...run,
+    bytes: lengthOf(run.extents),
+    file: concatenated(run.extents, (extent) => download(options, extent)),
+  }));
 }
 
 function needsNoBackup(options: RebuildOptions, finding: Finding): boolean {
@@ -155,8 +188,16 @@ function acceptedOf({ accepted }: RebuildOptions, { loss, isUnconfirmed }: Findi
   return accepted.find(({ segment, found }) => segment === loss?.segment && (!isUnconfirmed || found === loss.found));
 }
 
-/** @param prefersBackup whether the volume's batches must not fill gaps of the backup */
-async function rebuildSegment(options: RebuildOptions, finding: Finding, prefersBackup: boolean): Promise<Rebuilt> {
+/**
+ * @param prefersBackup whether the volume's batches must not fill gaps of the backup
+ * @param later what the incremental backups have of the segment
+ */
+async function rebuildSegment(
+  options: RebuildOptions,
+  finding: Finding,
+  prefersBackup: boolean,
+  later: readonly SegmentCopy[] = [],
+): Promise<Rebuilt> {
   const { log, log: { fence: { disk, folder } }, backup } = options;
   const { segment, isUnconfirmed, readError } = finding;
   const stored = await Array.fromAsync(copiesOf(options, segment), (copy) => storedCopy(options, finding, copy));
@@ -187,8 +228,10 @@ async function rebuildSegment(options: RebuildOptions, finding: Finding, prefers
         continue;
       }
     }
-    const copies = [...stored, ...local];
-    const content = await options.temporaryFor(`${stemPath}.log`, Math.max(...copies.map(({ bytes }) => bytes), 0));
+    const copies = [...stored, ...later, ...local];
+    const bytes = Math.max(0, ...[...stored, ...local].map(({ bytes }) => bytes)) +
+      later.reduce((sum, { bytes }) => sum + bytes, 0);
+    const content = await options.temporaryFor(`${stemPath}.log`, bytes);
     const written = await salvage(
       { segment: part, copies, aborted: aborted ?? [], givenUp: segment.givenUp, dispensable },
       await disk.open(content, "create"),
@@ -217,14 +260,19 @@ async function rebuildSegment(options: RebuildOptions, finding: Finding, prefers
 }
 
 /** Returns a segment of the backup. Reading it downloads only the blocks that the volume lacks. */
-async function storedCopy({ log, backup }: RebuildOptions, { segment, copy }: Finding, stored: BackedUpSegment) {
-  const stub = await backup!.stub(stored.stem);
+async function storedCopy(options: RebuildOptions, { segment, copy }: Finding, stored: BackedUpSegment) {
+  const stub = await options.backup!.stub(stored.stem);
   const blocks = blocksOf(stub?.extents ?? []);
   const file = concatenated(blocks, async (block: Block) => {
-    if (log.isStopped()) throw new DiskError("closed", "heal", log.fence.folder);
     const local = new Uint8Array(block.length);
     if (stored.baseOffset === segment.baseOffset && !segment.isRemote) await copy.file.read(block.start, local);
-    return matchesExtent(block, local) ? local : await backup!.extent(block) ?? local.fill(0);
+    return matchesExtent(block, local) ? local : await download(options, block);
   });
   return { ...stored, stub, file, bytes: lengthOf(blocks) };
+}
+
+/** A lost object reads as zeros, which a scan takes for damage. */
+async function download({ log, backup }: RebuildOptions, extent: Extent): Promise<Uint8Array> {
+  if (log.isStopped()) throw new DiskError("closed", "heal", log.fence.folder);
+  return await backup!.extent(extent) ?? new Uint8Array(extent.length);
 }

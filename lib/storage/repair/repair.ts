@@ -4,7 +4,6 @@
  */
 
 import { difference } from "../../base/offset_range.ts";
-import { ACCEPTED_LOSS_NAME } from "../../partition_state.ts";
 import { DiskError } from "../../volume/disk/disk.ts";
 import type { TemporaryPath } from "../../volume/fence.ts";
 import type { Segment } from "../segment/segment.ts";
@@ -59,6 +58,9 @@ export async function repair(
   const isDue = (one: Segment) => suspects.includes(one) || one.listed.isMissing || report.names(one);
   const findings = await Array.fromAsync(log.segments.filter(isDue), examineOne);
   for (const finding of findings) note(log, finding);
+  const request = requestFile(disk, folder);
+  // A request that is older than the report was meant for a loss that has ended since.
+  if (report.wasEmpty) await fence.remove([request.path]);
   await report.update(findings, healing?.storedExtent !== undefined);
 
   const temporaries: TemporaryPath[] = [];
@@ -68,8 +70,7 @@ export async function repair(
       temporaries.push(fence.temporaryFor(path));
       return temporaries.at(-1)!;
     };
-    // A request that is older than the report was meant for a loss that has ended since.
-    const accepted = report.wasEmpty ? [] : (await requestFile(disk, folder).read()).value?.losses ?? [];
+    const accepted = (await request.read()).value?.losses ?? [];
     const options = { log, accepted, isTiered: log.isTiered, examine: examineOne, temporaryFor };
     let latest: readonly Rebuilt[] | undefined;
     let chosen: Plan = { rebuilt: [], backup: undefined };
@@ -86,7 +87,10 @@ export async function repair(
       await report.narrow(latest ?? [], chosen.rebuilt);
       // After a change, the next round may need the request for another segment.
       const isSettled = healing !== undefined && (!hasChanged || report.losses.length === 0);
-      if (isSettled || report.wasEmpty) await fence.remove([`${folder}/${ACCEPTED_LOSS_NAME}`]);
+      // A request that has come in meanwhile is for the next round.
+      const isRead = isSettled && accepted.length > 0 &&
+        JSON.stringify((await request.read()).value?.losses) === JSON.stringify(accepted);
+      if (isRead) await fence.remove([request.path]);
     };
     await (hasChanged ? log.exclusively(conclude) : conclude());
     for (const { finding: { segment, loss }, gaps, undoesCompaction } of chosen.backup ? chosen.rebuilt : []) {

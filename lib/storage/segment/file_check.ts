@@ -1,7 +1,7 @@
 /** Holds a segment's file against what was recorded about it, to tell damage from a file that does not belong there. */
 
 import { contains, difference, intersection, type OffsetRange } from "../../base/offset_range.ts";
-import { baseOffset, HEADER_BYTES, nextOffset } from "../../protocol/records/batch.ts";
+import { baseOffset, HEADER_BYTES, isControl, nextOffset } from "../../protocol/records/batch.ts";
 import { DiskError, type FileHandle } from "../../volume/disk/disk.ts";
 import { scanBatches, type ScanSource } from "./batch_scan.ts";
 import { Fingerprint, isFiller } from "./fingerprint.ts";
@@ -55,7 +55,7 @@ export async function checkFile(file: ScanSource, sizeBytes: number, segment: Kn
     if (offset < segment.endOffset) whole.add(bytes, start, position);
     if (offset >= knownEnd) return;
     covered.add(bytes, start, position);
-    if (!isRecord) return;
+    if (!isRecord || isControl(bytes, start)) return;
     seen.firstOffset = Math.min(seen.firstOffset, offset);
     seen.endOffset = nextOffset(bytes, start);
   });
@@ -91,10 +91,10 @@ export async function assertOwnFile(
     await file.read(0, header);
     const first = new Fingerprint(segment.baseOffset);
     first.add(header, 0, 0);
-    if (first.sum === 0) {
+    if (first.firstCrc === 0) {
       await scanBatches(file, { ...wholeSegment(segment, sizeBytes), verify: "headers" }, (...batch) => {
         first.add(...batch);
-        return first.sum !== 0;
+        return first.firstCrc !== 0;
       });
     }
     if (first.firstCrc === known.firstCrc) return;

@@ -16,7 +16,10 @@ import {
 export class Fingerprint {
   /** Where the covered batches end in the file. */
   bytes = 0;
-  /** The CRCs of the first and the last batch, which can still tell that a damaged file is another one. */
+  /**
+   * The CRCs of the first and the last batch of data, which can still tell that a damaged file is another one; 0 if
+   * there is none. A marker could not, since a transaction writes the same one to all of its partitions.
+   */
   firstCrc = 0;
   lastCrc = 0;
   /** A hash of all CRCs and base offsets; 0 if there is no batch. */
@@ -30,9 +33,11 @@ export class Fingerprint {
     this.bytes = position + sizeInBytes(bytes, start);
     this.endOffset = nextOffset(bytes, start);
     if (isFiller(bytes, start)) return;
-    this.lastCrc = crc(bytes, start);
-    if (this.sum === 0) this.firstCrc = this.lastCrc;
-    this.sum = (Math.imul(this.sum ^ baseOffset(bytes, start), 0x01000193) + this.lastCrc) >>> 0 || 1;
+    const own = crc(bytes, start);
+    this.sum = (Math.imul(this.sum ^ baseOffset(bytes, start), 0x01000193) + own) >>> 0 || 1;
+    if (isControl(bytes, start)) return;
+    this.firstCrc ||= own;
+    this.lastCrc = own;
   }
 
   /** Returns the text that side files and images hold. */

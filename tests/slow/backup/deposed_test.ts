@@ -13,6 +13,9 @@ async function worldWithBackup({ rivalDisk, clock }: Machines): Promise<BackupWo
   return world;
 }
 
+/** The world's own broker goes on tidying its write-ahead log, whatever the deposed process does. */
+const WAL_FILES = /\.wal\b/;
+
 for (const work of ["backUp", "collectGarbage"] as const) {
   Deno.test(`A deposed backup leader harms neither the next backup nor a tiered segment: ${work}`, () =>
     assertFenced(async (machines) => {
@@ -36,7 +39,7 @@ for (const work of ["backUp", "collectGarbage"] as const) {
           await world.assertServes(await world.log(), 0, end);
           await world.assertRestores(0, end);
         },
-        ignored: /^\/store/,
+        ignored: new RegExp(`^/store|${WAL_FILES.source}`),
       };
     }));
 }
@@ -51,6 +54,7 @@ for (const [tiering, opposite] of [["on", "off"], ["off", "on"]] as const) {
         act: () => world.tier(tiering, log),
         rival: async () => await world.tier(opposite, await world.takeOver("data/t/0", 3)),
         check: async () => await world.assertServes(await world.takeOver("data/t/0", 4), 0, 4),
+        ignored: WAL_FILES,
       };
     }));
 }

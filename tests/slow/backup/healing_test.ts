@@ -119,8 +119,8 @@ backupTest("Produce to a removed active segment fails, then resumes without a ga
 for (const [what, segmentBytes] of [["write-back", "1000000"], ["roll", "70200"]]) {
   backupTest(`Records in the WAL survive if a ${what} finds the segment removed`, {}, async ({ wire }) => {
     using cleanup = new DisposableStack();
-    cleanup.adopt(WAL_LIMITS.fewLogs, (fewLogs) => WAL_LIMITS.fewLogs = fewLogs);
-    WAL_LIMITS.fewLogs = 0;
+    cleanup.adopt(WAL_LIMITS.visitsPerSecond, (visitsPerSecond) => WAL_LIMITS.visitsPerSecond = visitsPerSecond);
+    WAL_LIMITS.visitsPerSecond = 0;
     // A garbage collection may already have made the broker copy the limits.
     await wire.restart();
     await backedUp(wire, "abc", { "segment.bytes": segmentBytes });

@@ -5,7 +5,7 @@ import { execFileSync } from "node:child_process";
 import { existsSync, globSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { denoArguments } from "../../../deploy/build/deno_flags.ts";
-import { incompleteBackup, untilLocalFrom } from "../../support/backup/support.ts";
+import { archived, incompleteBackup, untilLocalFrom } from "../../support/backup/support.ts";
 import { succeeds, transactionalAt } from "../../support/clients/wire_transactions.ts";
 import { tryAdmin } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
@@ -22,13 +22,18 @@ interface Setup {
   readonly topic?: Readonly<Record<string, string>>;
   readonly partitions?: number;
   readonly hasBackups?: boolean;
+  readonly hasIncrements?: boolean;
   readonly ignore?: boolean;
 }
 
 function lossTest(name: string, setup: Setup, test: (broker: LossyBroker) => Promise<void>): void {
   Deno.test(name, { ignore: setup.ignore }, async () => {
     using store = temporaryFolder();
-    const backups = { "backup.url": store.url, "remote.log.manager.task.interval.ms": "100" };
+    const backups = {
+      "backup.url": store.url,
+      "remote.log.manager.task.interval.ms": "100",
+      "backup.interval.ms": setup.hasIncrements ? "200" : "0",
+    };
     await using broker = await LossyBroker.start({
       settings: { "log.cleaner.backoff.ms": "100", ...setup.hasBackups && backups },
     });
@@ -41,10 +46,13 @@ function lossTest(name: string, setup: Setup, test: (broker: LossyBroker) => Pro
 
 /** Removes all files of a segment while the broker is down. Resolves to its path, and to a copy. */
 async function lose(broker: LossyBroker, stop: "kill" | "terminate", at: number) {
-  const path = broker.segments().at(at)!;
-  const copy = broker.copy(path);
-  await broker.restart(stop, () => globSync(path.replace(/log$/, "*")).forEach((file) => rmSync(file)));
-  return { path, copy };
+  const lost = { path: "", copy: "" };
+  await broker.restart(stop, () => {
+    lost.path = broker.segments().at(at)!;
+    lost.copy = broker.copy(lost.path);
+    for (const file of globSync(lost.path.replace(/log$/, "*"))) rmSync(file);
+  });
+  return lost;
 }
 
 function isSetAside(broker: LossyBroker, copy: string): boolean {
@@ -113,10 +121,10 @@ lossTest("Aborted records are not served if their file is put back after an unde
 lossTest("No copy of a crashed leader's last segment ends its loss until a person confirms it", {
   topic: { "segment.bytes": String(4 * BATCH_BYTES) },
 }, async (broker) => {
-  await broker.write("abcdef");
-  const partial = broker.copy(broker.segments()[1]);
-  await broker.write("gh");
+  await broker.write("abcdefgh");
   const { path, copy } = await lose(broker, "kill", 1);
+  const partial = broker.copy(copy);
+  truncateSync(partial, 2 * BATCH_BYTES);
   await broker.reports(/04\.log is missing/);
   await broker.serves("", offline);
 
@@ -229,6 +237,46 @@ lossTest("The backup heals an offline partition without a person", { hasBackups:
   assert.equal(await broker.write("g"), 6);
   await broker.isWhole();
   assert.match(broker.process.logs(), /segment healed from the backup/);
+});
+
+const withIncrements = { hasBackups: true, hasIncrements: true };
+
+lossTest(
+  "Incremental backups heal the segments that are newer than the base backup",
+  withIncrements,
+  async (broker) => {
+    await broker.write("abc");
+    await broker.says("backup run");
+    for (const letters of ["d", "ef", "g"]) await broker.write(letters).then(() => archived(broker.process));
+    await broker.restart("terminate", () => broker.segments().slice(1).forEach((path) => rmSync(path)));
+    await broker.serves("abcdefg");
+    assert.equal(await broker.write("h"), 7);
+    await broker.isWhole();
+  },
+);
+
+lossTest("Incremental backups heal a topic that no base backup has", withIncrements, async (broker) => {
+  await broker.wire.createTopic("new", TWO_PER_SEGMENT);
+  for (const key of "abc") await broker.wire.append("new", { records: [{ key, value: key.padEnd(100) }] });
+  await archived(broker.process);
+  await broker.restart("kill", () => rmSync(globSync(`${broker.process.dataFolder}/new/0/*.log`).sort()[0]));
+  await broker.serves("abc", { topic: "new" });
+  await broker.isWhole();
+});
+
+lossTest("Accepting a loss keeps what incremental backups have, also after another base backup", {
+  ...withIncrements,
+  topic: {},
+}, async (broker) => {
+  await broker.write("ab");
+  await broker.says("backup run");
+  await broker.write("cdef");
+  await archived(broker.process);
+  await lose(broker, "kill", 0);
+  await broker.repairShows(/gives up offsets 6 and later/);
+  await incompleteBackup(broker.process);
+  await broker.accept(/gives up offsets 6 and later/);
+  await broker.serves("abcdef");
 });
 
 lossTest("The guide's commands copy records that turn up late into a new topic", {

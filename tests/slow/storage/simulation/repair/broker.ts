@@ -27,8 +27,6 @@ import { coordinatorKinds } from "../../../../../lib/cluster/membership/shard_la
 import { FULL_SIZES } from "../../../../../lib/config/memory_plan.ts";
 import { ZERO_UUID } from "../../../../../lib/protocol/schema.ts";
 import { inlineCleaner } from "../../../../../lib/storage/compaction/cleaning_task.ts";
-import type { WalLog } from "../../../../../lib/storage/wal/wal_log.ts";
-import { WAL_LIMITS } from "../../../../../lib/storage/wal/write_ahead_log.ts";
 import { ignoreDiskError } from "../../../../../lib/volume/disk/disk.ts";
 import { TestBroker, type TestBrokerOptions } from "../../../../support/brokers/test_broker.ts";
 import type { ProcessGate } from "../../../../support/simulation/process_gate.ts";
@@ -176,10 +174,9 @@ export class RepairBroker {
     return this.#health.summary(true).problems.map(({ text }) => text);
   }
 
-  /** Stands in for enough busy partitions to send small commits to the write-ahead log. */
-  crowdWal(): void {
-    const wal = this.node.storage.wals.in("data")!;
-    for (let id = -1; id >= -1 - WAL_LIMITS.fewLogs; id--) wal.admits({ id } as WalLog, false);
+  /** Has every commit sync the segment, as those of large batches do. */
+  avoidWal(): void {
+    this.node.storage.wals.in("data")!.admits = () => false;
   }
 
   retain(): Promise<void> {

@@ -190,7 +190,9 @@ export class Evidence {
   stoppedCleanly(epoch: number): void {
     this.#epochs.set(epoch, true);
     if (epoch > (this.#destroyedIn ?? -1)) this.#destroyedIn = null;
-    if (this.#destroyedIn === null) { for (const { name } of this.world.files.logs()) this.#recorded.add(name); }
+    if (this.#destroyedIn !== null) return;
+    // A file that was harmed before its description was written cannot be described.
+    for (const { name } of this.world.files.logs()) if (!this.harms.has(name)) this.#recorded.add(name);
   }
 
   async compacting(pass: () => Promise<unknown>): Promise<void> {

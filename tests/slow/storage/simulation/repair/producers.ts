@@ -47,7 +47,7 @@ export class Producers {
     const { world, world: { random }, options } = this;
     const log = await world.log();
     if (log === null) return;
-    if (options.usesWal) world.broker!.crowdWal();
+    if (!options.usesWal) world.broker!.avoidWal();
     const idle = [...this.#all];
     const sending = Array.from({ length: count }, (_, at) => {
       const [producer] = random.chance(options.transactional) ? idle.splice(random.below(idle.length), 1) : [];

@@ -22,6 +22,16 @@ Deno.test("No loss, and no attempt to repair it, makes things worse", async () =
   });
 });
 
+const rareSchedules = {
+  201627: "The backup heals a compacted segment whose neighbor was missing when it was made",
+  204409: "A file that is put back is read, although the former file only gives errors",
+  302291: "Another partition's file is not salvaged because it begins with the same marker",
+  303378: "More damage does not turn a recorded loss into an unfinished write",
+};
+for (const [seed, name] of Object.entries(rareSchedules)) {
+  Deno.test(name, async () => void await runSchedule(Number(seed)));
+}
+
 Deno.test("The simulation of repairs is deterministic for a seed", async () => {
   const traceOf = (seed: number) => runSchedule(seed).catch((error) => error.cause);
   for (let seed = 0; seed < 20; seed++) assert.deepEqual(await traceOf(seed), await traceOf(seed));
