@@ -149,13 +149,20 @@ export function parseSegmentFileName(name: string): (SegmentName & { readonly su
   return { epoch, baseOffset, suffix: match[3] as SegmentSuffix };
 }
 
-export function walPointerName({ epoch, nodeId, manifestId, walId, logId }: WalPointer): string {
+function walPointerName({ epoch, nodeId, manifestId, walId, logId }: WalPointer): string {
   return `${epoch.toString(16).padStart(8, "0")}-${nodeId}-${manifestId}-${walId}-${logId}.wal`;
 }
 
-/** The inverse of {@link walPointerName}. Returns null for any other name. */
+/** Returns the names of a pointer and of its copy. Either file is enough. */
+export function walPointerNames(pointer: WalPointer): [string, string] {
+  return [walPointerName(pointer), `${walPointerName(pointer)}.copy`];
+}
+
+/** The inverse of {@link walPointerNames}. Returns null for any other name. */
 export function parseWalPointer(name: string): WalPointer | null {
-  const match = /^([0-9a-f]{8})-(0|[1-9]\d{0,9})-([0-9a-f]{8})-([0-9a-f]{8})-([1-9]\d{0,9})\.wal$/.exec(name);
+  const match = /^([0-9a-f]{8})-(0|[1-9]\d{0,9})-([0-9a-f]{8})-([0-9a-f]{8})-([1-9]\d{0,9})\.wal(?:\.copy)?$/.exec(
+    name,
+  );
   if (match === null) return null;
   const [, epoch, nodeId, manifestId, walId, logId] = match;
   return { epoch: parseInt(epoch, 16), nodeId: Number(nodeId), manifestId, walId, logId: Number(logId) };
@@ -226,7 +233,7 @@ export function partitionStateOf(files: Iterable<NamedFile>): PartitionState {
     segments,
     live,
     epoch: segments.reduce((highest, segment) => Math.max(highest, segment.epoch), -1),
-    walPointers,
+    walPointers: [...new Map(walPointers.map((pointer) => [walPointerName(pointer), pointer])).values()],
     legacyLosses,
     sideFiles: kept.sideFiles.sort(byName),
     orphans: orphans.sort(byName),

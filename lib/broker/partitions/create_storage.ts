@@ -17,6 +17,7 @@ import type { CommitBarrier } from "../../storage/commit_barrier.ts";
 import { defaultLogConfig, type LogConfig, logConfigOf } from "../../storage/log/log_config.ts";
 import { FolderResources, type ResourceLimits } from "../../storage/log/resources.ts";
 import type { RemoteReader } from "../../storage/remote/remote_reader.ts";
+import { WAL_LIMITS } from "../../storage/wal/write_ahead_log.ts";
 import { DiskError } from "../../volume/disk/disk.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import type { Platform } from "../../volume/platform.ts";
@@ -40,6 +41,8 @@ export interface CreateStorageOptions {
   readonly batchThread: BatchThread;
   readonly yielder: Yielder;
   readonly remote: RemoteReader;
+  /** Returns false while processes of the previous release may use the volume. */
+  hasCurrentFormat(): boolean;
 }
 
 /** The partitions that a broker leads, and what they share. */
@@ -58,12 +61,14 @@ export interface PartitionStorage {
 export async function createStorage(platform: Platform, options: CreateStorageOptions): Promise<PartitionStorage> {
   const { disk, clock, logger } = platform;
   const { config, dataFolder, folders, guardedDisk, membership, topicStore, topics } = options;
-  const { barrier, batchThread, yielder, remote } = options;
+  const { barrier, batchThread, yielder, remote, hasCurrentFormat: mayOverwrite } = options;
   // Each data folder has its own tails and write-ahead log.
   const sizes = bufferSizes(config, folders.paths.length);
   const resources = storageResources(clock, batchThread, yielder, { ...sizes.logs, remote });
-  const maxSetBytes = sizes.walSetBytes;
-  const wals = new WriteAheadLogs(platform, { guardedDisk, membership, barrier, resources, maxSetBytes });
+  // Under a quota, the ballast is all the room that a replay has, and it grows only after a while.
+  const backlogBytes = config.get("log.dir.ballast.bytes") * 3 / 4 || WAL_LIMITS.backlogBytes;
+  const limits = { ...WAL_LIMITS, backlogBytes, maxSetBytes: sizes.walSetBytes };
+  const wals = new WriteAheadLogs(platform, { guardedDisk, membership, barrier, resources, limits, mayOverwrite });
   const checkpoints = new CheckpointScheduler(clock, SCAN_BUDGET_BYTES / config.workers);
   const moves = new PartitionMoves(clock);
   const suspects = new Set<Partition>();

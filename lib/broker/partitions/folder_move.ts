@@ -21,7 +21,7 @@ import {
   pendingWalPointers,
   segmentFileName,
   SIDE_FILES,
-  walPointerName,
+  walPointerNames,
 } from "../../partition_state.ts";
 import { readPartitionFolder } from "../../storage/takeover/partition_folder.ts";
 import { WalReader } from "../../storage/wal/wal_reader.ts";
@@ -175,7 +175,7 @@ async function replayIntoCopy(
       await file.close();
     }
   }
-  await fence.remove(state.walPointers.map((pointer) => `${fence.folder}/${walPointerName(pointer)}`));
+  await fence.remove(state.walPointers.flatMap(walPointerNames).map((name) => `${fence.folder}/${name}`));
 }
 
 async function assertLeading({ mayLead }: FolderMoveOptions): Promise<void> {

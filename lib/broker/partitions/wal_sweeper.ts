@@ -38,7 +38,10 @@ export class WalSweeper {
   constructor(private readonly options: WalSweeperOptions) {}
 
   start(): void {
-    const { clock, dataFolders } = this.options;
+    const { clock, dataFolders, wals } = this.options;
+    wals.onLeftovers = (dataFolder) => {
+      if (!this.#sweeping.isBusy(dataFolder)) void this.#sweep(dataFolder, []);
+    };
     this.#timers = dataFolders.map((dataFolder) => {
       let downBefore: readonly number[] = [];
       return onTicks(clock, SWEEP_INTERVAL_MS, () => {
@@ -54,6 +57,7 @@ export class WalSweeper {
 
   /** Sweeps once more, while partitions can still be opened. */
   async stop(): Promise<void> {
+    this.options.wals.onLeftovers = undefined;
     for (const timer of this.#timers.splice(0)) timer.cancel();
     this.#replayUntilMs = this.options.clock.monotonicMs() + LAST_REPLAYS_MS;
     await this.sweepNow();

@@ -3,7 +3,7 @@
 import type { Membership, MembershipListener } from "../../cluster/membership/membership.ts";
 import type { CommitBarrier } from "../../storage/commit_barrier.ts";
 import type { FolderResources } from "../../storage/log/resources.ts";
-import { WAL_LIMITS, WalCounters, WriteAheadLog } from "../../storage/wal/write_ahead_log.ts";
+import { type WAL_LIMITS, WalCounters, WriteAheadLog } from "../../storage/wal/write_ahead_log.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import type { Platform } from "../../volume/platform.ts";
 
@@ -18,7 +18,8 @@ export interface WriteAheadLogsOptions {
   readonly membership: WalOwner;
   readonly barrier: CommitBarrier;
   readonly resources: FolderResources;
-  readonly maxSetBytes: number;
+  readonly limits: typeof WAL_LIMITS;
+  mayOverwrite(): boolean;
 }
 
 /** The write-back counts as behind for this long after commits have waited for it. */
@@ -27,6 +28,8 @@ const BEHIND_MS = 10_000;
 export class WriteAheadLogs implements MembershipListener {
   /** By data folder. */
   readonly current = new Map<string, WriteAheadLog>();
+  /** Called with a data folder whose WAL has files that only a sweep can free. */
+  onLeftovers: ((dataFolder: string) => void) | undefined;
   readonly #counters = new Map<string, WalCounters>();
 
   constructor(private readonly platform: Platform, private readonly options: WriteAheadLogsOptions) {
@@ -45,9 +48,11 @@ export class WriteAheadLogs implements MembershipListener {
       brokerEpoch: record.epoch,
       handles,
       barrier,
-      limits: { ...WAL_LIMITS, maxSetBytes: this.options.maxSetBytes },
+      limits: this.options.limits,
       counters: this.#countersOf(dataFolder),
       roomBytes: () => space.roomBytes,
+      mayOverwrite: this.options.mayOverwrite,
+      onLeftovers: () => this.onLeftovers?.(dataFolder),
     });
     this.current.set(dataFolder, wal);
     return wal;

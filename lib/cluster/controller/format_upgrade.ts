@@ -8,13 +8,20 @@
  * So at least one of the two sees the other. `cluster.json` gets the format last, and only then may the format be used.
  */
 
-import { sleep } from "../../base/clock.ts";
+import { repeat, sleep } from "../../base/clock.ts";
+import type { Logger } from "../../base/observability/logger.ts";
 import { folderOf } from "../../volume/disk/atomic_replace.ts";
+import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
 import { clusterFolderOf, clusterPath, entryPath } from "../../volume/layout.ts";
-import { announcementPath, requireKnownFormat } from "../../volume/state/format_version.ts";
+import {
+  announcementPath,
+  FORMAT_VERSION,
+  PREVIOUS_FORMAT,
+  requireKnownFormat,
+} from "../../volume/state/format_version.ts";
 import { formatOf, type LeaseRecord, parseLease } from "../lease/lease.ts";
 import { LeaseMarks } from "../lease/lease_marks.ts";
 import { LeaseWatch } from "../lease/lease_watch.ts";
@@ -23,6 +30,7 @@ import { controllersFolder, type VolumeView } from "./create_controller.ts";
 
 /** Versions with an earlier format (0.1.0 and 0.2.0) check the format only when they start. */
 const FIRST_ANNOUNCED_FORMAT = 3;
+const RETRY_MS = 5000;
 
 type Volume = Pick<VolumeView, "disk" | "clock" | "dataFolder" | "durationMs">;
 
@@ -66,6 +74,27 @@ export async function raiseFormat(volume: Volume, format: number): Promise<void>
   const file = new JsonFile(disk, entryPath(clusterFolder, "cluster.json"), (json) => json);
   const { value } = await file.read();
   if (value !== undefined) await file.write(unfenced(disk), { ...value, formatVersion: format });
+}
+
+/**
+ * Raises the format in the background, once the last process of the previous release has gone. Every broker tries, and so
+ * also learns that another has succeeded. @throws {DiskError}
+ */
+export async function raiseFormatWhenPossible(volume: Volume, logger: Logger) {
+  const { disk, clock, dataFolder } = volume;
+  let isRaised = await requireKnownFormat(disk, dataFolder) !== PREVIOUS_FORMAT;
+  let attempts = 0;
+  const timer = isRaised ? null : repeat(clock, () => attempts++ === 0 ? 0 : RETRY_MS, async () => {
+    try {
+      await raiseFormat(volume, FORMAT_VERSION);
+    } catch (error) {
+      return error instanceof OlderVersionError ? undefined : ignoreDiskError(error);
+    }
+    isRaised = true;
+    timer!.cancel();
+    logger.info("the data format is upgraded", { formatVersion: FORMAT_VERSION });
+  });
+  return { isRaised: () => isRaised, stop: () => timer?.cancel() };
 }
 
 /** Waits until the sessions of all processes that cannot read `format` have ended. @throws {OlderVersionError} */

@@ -6,7 +6,7 @@ import { dataFoldersOf, isCordoned } from "../../config/data_folder_settings.ts"
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import { clusterFolderOf } from "../../volume/layout.ts";
-import { FORMAT_VERSION } from "../../volume/state/format_version.ts";
+import { FORMAT_VERSION, PREVIOUS_FORMAT, requireKnownFormat } from "../../volume/state/format_version.ts";
 import { clusterIdOf } from "../membership/cluster_id.ts";
 import { brokersFolder } from "../membership/membership.ts";
 import { DataFolders } from "../topics/data_folders.ts";
@@ -27,7 +27,7 @@ export interface Volume {
  * @throws {DiskError}
  * @throws {UnknownFormatError}
  * @throws {LegacyWalError}
- * @throws {OlderVersionError} if a process of an earlier version is running
+ * @throws {OlderVersionError} if a process is running whose format this version cannot write
  * @throws {Error} if a folder belongs to Kafka, lacks its cluster, is in the wrong position, or should be shared and is not
  */
 export async function openVolume(
@@ -45,7 +45,10 @@ export async function openVolume(
   await disk.syncFolder(dataFolder);
   disk.neverRecreate(clusterFolder);
   await requireSharedFolder(options);
-  await raiseFormat({ disk, clock, dataFolder, durationMs: config.get("broker.session.timeout.ms") }, FORMAT_VERSION);
+  // The previous release may still be running. The brokers raise its format once it has gone.
+  if (await requireKnownFormat(disk, dataFolder) !== PREVIOUS_FORMAT) {
+    await raiseFormat({ disk, clock, dataFolder, durationMs: config.get("broker.session.timeout.ms") }, FORMAT_VERSION);
+  }
   const wanted = config.get("cluster.id");
   const clusterId = await clusterIdOf({ disk, random, logger, clusterFolder }, wanted);
   if (wanted !== null && wanted !== clusterId) {

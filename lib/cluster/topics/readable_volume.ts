@@ -2,7 +2,7 @@
 
 import { refuseLegacyWals } from "../../storage/wal/legacy_wal.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
-import { FORMAT_VERSION, requireKnownFormat } from "../../volume/state/format_version.ts";
+import { PREVIOUS_FORMAT, requireKnownFormat } from "../../volume/state/format_version.ts";
 import { DataFolders } from "./data_folders.ts";
 
 /**
@@ -14,6 +14,6 @@ import { DataFolders } from "./data_folders.ts";
 export async function requireReadableVolume(disk: Disk, paths: readonly string[]): Promise<void> {
   const [home] = paths;
   const format = await requireKnownFormat(disk, home);
-  const registered = format === FORMAT_VERSION ? [] : await DataFolders.registeredPaths(disk, home);
+  const registered = (format ?? 0) >= PREVIOUS_FORMAT ? [] : await DataFolders.registeredPaths(disk, home);
   await refuseLegacyWals(disk, [...new Set([...paths, ...registered])]);
 }

@@ -59,8 +59,8 @@ export class CommitPipeline {
     return this.#last;
   }
 
-  /** Records how long a small write and its sync took, to estimate the volume's round trip. */
-  noteSync(tookMs: number): void {
+  /** Records how long a commit took, to estimate the volume's round trip. */
+  #noteSync(tookMs: number): void {
     this.#syncsMs[this.#sampleCount++ % SAMPLES] = tookMs;
     this.#roundTripMs = Math.min(...this.#syncsMs);
   }
@@ -110,7 +110,7 @@ export class CommitPipeline {
     this.#isExpedited = false;
     this.#refillEndMs = null;
     this.#last = writing.then(async (isWritten) => {
-      if (isWritten) this.noteSync(this.clock.monotonicMs() - beganMs);
+      if (isWritten) this.#noteSync(this.clock.monotonicMs() - beganMs);
       const isDurable = await earlier && isWritten;
       this.#inFlight--;
       if (isExpedited && this.isSlow) this.#refillEndMs ??= this.clock.monotonicMs() + REFILL_MS;

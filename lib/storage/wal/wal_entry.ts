@@ -3,10 +3,10 @@
  * or the table of a commit (`commit_table.ts`).
  *
  *      0 uint32  WAL id           random, so that no record can pass for an entry
- *      4 uint32  CRC-32C of the rest of the header
+ *      4 uint32  CRC-32C of the rest of the header, XOR the salt
  *      8 uint32  CRC-32C of the body
  *     12 int16   flags            1: begins a commit; 2: follows a write-back; 4: is a table
- *     14 int16   unused           0
+ *     14 int16   padding          the zeros that follow the body, up to the next commit; 0 in format 3
  *     16 int32   log id
  *     20 int32   length of the body
  *     24 int32   position in the segment
@@ -16,6 +16,9 @@
  *
  * A commit is written only after the file's previous commit is synced. So bad bytes that another commit follows are
  * damage, and not an unfinished write.
+ *
+ * A file that is reused has the entries of an earlier set behind its own. The *salt* differs from set to set, so those
+ * fail the check of their header, like any other bad bytes. It is 0 in format 3, whose files are never reused.
  */
 
 import {
@@ -59,6 +62,12 @@ export interface SegmentPiece {
   readonly followsWriteBack: boolean;
 }
 
+/** What tells the entries of one file set from all other bytes. */
+export interface EntryKey {
+  readonly walId: number;
+  readonly salt: number;
+}
+
 export interface WalEntry extends SegmentPiece {
   /** Where the entry begins in the WAL file. */
   readonly filePosition: number;
@@ -71,94 +80,130 @@ export function encodeLabel({ topic, topicId, index }: WalLabel): Uint8Array {
   return new TextEncoder().encode(`${topic}/${index}/${topicId}`);
 }
 
+/** Returns the salt of a set. It is never 0, and the salts of neighboring sets differ in many bits. */
+export function saltOf(sequence: number): number {
+  return Math.imul(sequence, 0x9e3779b1);
+}
+
 /** Writes an entry's header at `start`. The batches must already be in place after the header. Returns their end. */
-export function writePiece(bytes: Uint8Array, start: number, walId: number, piece: SegmentPiece): number {
-  return writeHeader(bytes, start, walId, piece, piece.followsWriteBack ? FOLLOWS_WRITE_BACK : 0);
+export function writePiece(
+  bytes: Uint8Array,
+  start: number,
+  key: EntryKey,
+  piece: SegmentPiece,
+  padding: number,
+): number {
+  return writeHeader(bytes, start, key, piece, piece.followsWriteBack ? FOLLOWS_WRITE_BACK : 0, padding);
 }
 
 /** Writes an entry with a table at `start` of a commit's bytes. Returns the entry's end. */
-export function writeTable(bytes: Uint8Array, start: number, walId: number, table: Uint8Array): number {
+export function writeTable(
+  bytes: Uint8Array,
+  start: number,
+  key: EntryKey,
+  table: Uint8Array,
+  padding: number,
+): number {
   bytes.set(table, start + ENTRY_HEADER_BYTES);
   const noPiece = { logId: 0, segmentBase: 0, position: 0, length: table.length, endOffset: 0 };
-  return writeHeader(bytes, start, walId, noPiece, IS_TABLE);
+  return writeHeader(bytes, start, key, noPiece, IS_TABLE, padding);
 }
 
 function writeHeader(
   bytes: Uint8Array,
   start: number,
-  walId: number,
+  { walId, salt }: EntryKey,
   piece: Omit<SegmentPiece, "followsWriteBack">,
   flags: number,
+  padding: number,
 ): number {
   const body = start + ENTRY_HEADER_BYTES;
   const end = body + piece.length;
   writeInt32(bytes, start, walId);
   writeInt32(bytes, start + 8, crc32c(bytes, body, end));
   writeInt16(bytes, start + 12, start === 0 ? flags | BEGINS_COMMIT : flags);
-  writeInt16(bytes, start + 14, 0);
+  writeInt16(bytes, start + 14, padding);
   writeInt32(bytes, start + 16, piece.logId);
   writeInt32(bytes, start + 20, piece.length);
   writeInt32(bytes, start + 24, piece.position);
   writeInt64(bytes, start + 28, piece.segmentBase);
   writeInt64(bytes, start + 36, piece.endOffset);
-  writeInt32(bytes, start + 4, crc32c(bytes, start + 8, body));
+  writeInt32(bytes, start + 4, crc32c(bytes, start + 8, body) ^ salt);
   return end;
 }
 
+/** How far a WAL file has been read. */
+export interface ScanProgress {
+  /** Where a later scan resumes: after the last entry, or at bad bytes that may be a write in progress. */
+  readonly position: number;
+  /** Where the last commit that was seen begins. All before it had been written by then. */
+  readonly lastCommitPosition: number;
+}
+
+export const UNSCANNED: ScanProgress = { position: 0, lastCommitPosition: 0 };
+
 /**
- * Visits the intact entries in a range of a WAL file, and the damaged entries that had been synced. Their bytes are
- * valid only during the visit.
- * @returns where to resume if the file grows: at the range's end, or at bad bytes that may be a write in progress
+ * Visits the intact entries of a WAL file up to `endPosition`, and the damaged entries that had been synced. Their bytes
+ * are valid only during the visit.
+ *
+ * The file's size says nothing of where its commits end. A live writer may fill a gap that this scan has passed, and
+ * then write a commit that this scan sees. So only the next scan can take that gap for damage.
  * @throws {DiskError}
  */
 export async function scanEntries(
   file: ScanSource,
-  walId: number,
-  range: { readonly position: number; readonly endPosition: number },
+  key: EntryKey,
+  range: ScanProgress & { readonly endPosition: number },
   visit: (entry: WalEntry) => void,
-): Promise<number> {
+): Promise<ScanProgress> {
   const buffer = new Uint8Array(Math.min(SCANNED_BYTES, Math.max(0, range.endPosition - range.position)));
-  let resumePosition = range.endPosition;
   const badEntries: WalEntry[] = [];
-  const suspect = (position: number) => resumePosition = Math.min(resumePosition, position);
-  const confirmDamage = () => {
-    badEntries.splice(0).forEach(visit);
-    resumePosition = range.endPosition;
-  };
-  let { position } = range;
+  let { position, lastCommitPosition } = range;
+  let expectedPosition = position;
+  let gapPosition = Infinity;
   while (position < range.endPosition) {
     const length = await file.read(position, buffer.subarray(0, range.endPosition - position));
-    if (length === 0) {
-      suspect(position);
-      break;
-    }
+    if (length === 0) break;
     const bytes = buffer.subarray(0, length);
     // An entry that may reach beyond the buffer is left to the next read.
     const limit = length === SCANNED_BYTES ? length - MAX_ENTRY_BYTES : length;
     let start = 0;
     while (start < limit) {
-      if (!isHeader(bytes, start, walId)) {
-        suspect(position + start++);
+      if (!isHeader(bytes, start, key)) {
+        const candidate = bytes.indexOf(key.walId >>> 24, start + 1);
+        start = candidate < 0 ? limit : candidate;
         continue;
       }
-      if (readInt16(bytes, start + 12) & BEGINS_COMMIT) confirmDamage();
+      if (readInt16(bytes, start + 12) & BEGINS_COMMIT) {
+        lastCommitPosition = Math.max(lastCommitPosition, position + start);
+        badEntries.splice(0).forEach(visit);
+      }
       const entry = readEntry(bytes, start, position + start);
       if (entry.bytes !== null) visit(entry);
-      else {
-        badEntries.push(entry);
-        suspect(entry.filePosition);
+      else badEntries.push(entry);
+      if (entry.bytes === null || entry.filePosition > expectedPosition) {
+        gapPosition = Math.min(gapPosition, expectedPosition);
       }
+      const padding = readInt16(bytes, start + 14);
       start = endOfEntry(bytes, start);
+      expectedPosition = position + start + padding;
     }
     position += start;
   }
-  return resumePosition;
+  return { position: Math.max(Math.min(gapPosition, expectedPosition), range.lastCommitPosition), lastCommitPosition };
 }
 
-function isHeader(bytes: Uint8Array, start: number, walId: number): boolean {
+/** Whether the header of an entry is at `position`. @throws {DiskError} */
+export async function hasEntryAt(file: ScanSource, key: EntryKey, position: number): Promise<boolean> {
+  const header = new Uint8Array(ENTRY_HEADER_BYTES);
+  return isHeader(header.subarray(0, await file.read(position, header)), 0, key);
+}
+
+function isHeader(bytes: Uint8Array, start: number, { walId, salt }: EntryKey): boolean {
   const end = start + ENTRY_HEADER_BYTES;
-  return end <= bytes.length && readUint32(bytes, start) === walId &&
-    readUint32(bytes, start + 4) === crc32c(bytes, start + 8, end);
+  if (end > bytes.length || readUint32(bytes, start) !== walId) return false;
+  const found = readInt32(bytes, start + 4) ^ crc32c(bytes, start + 8, end);
+  return found === salt || found === 0;
 }
 
 function endOfEntry(bytes: Uint8Array, start: number): number {

@@ -5,7 +5,8 @@
  *     DATA/.wal@kaas/<node id>/<WAL id>-<sequence>-<lane>-<version>.wal   entries; see `wal_entry.ts`
  *     DATA/.wal@kaas/<node id>/emptied.json                               in place of old manifests; has a .copy
  *
- * The files with the same WAL id and sequence number form a *set*.
+ * The files with the same WAL id and sequence number form a *set*. Between two sets, a file that will be reused has a
+ * temporary name.
  *
  * A file enters the manifest before its first commit, and leaves the manifest before its removal, so a lost file is
  * noticed. The manifest stays after the last file is gone. So a missing manifest (unless `emptied.json` has the id)
@@ -20,7 +21,15 @@ import { JsonFile } from "../../volume/disk/json_file.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { WAL_FOLDER } from "../../volume/layout.ts";
 import { KnownCommits, tableIn } from "./commit_table.ts";
-import { scanEntries, type WalEntry, type WalLabel } from "./wal_entry.ts";
+import {
+  hasEntryAt,
+  saltOf,
+  scanEntries,
+  type ScanProgress,
+  UNSCANNED,
+  type WalEntry,
+  type WalLabel,
+} from "./wal_entry.ts";
 
 const FILE_NAME = /^([0-9a-f]{8})-(\d+)-(\d)-(\d+)\.wal$/;
 const MANIFEST_NAME = /^manifest-[0-9a-f]{8}\.json/;
@@ -128,16 +137,28 @@ export async function readEmptied(disk: ReadOnlyDisk, folder: string): Promise<s
   return (await emptiedFile(disk, folder).read()).value?.walIds ?? [];
 }
 
-/** Opens a WAL file, scans from `position` with {@link scanEntries}, and closes the file. @throws {DiskError} */
+interface ScannedFile {
+  readonly folder: string;
+  readonly file: WalFile;
+  /** The result of an earlier scan, which this one continues. */
+  readonly progress?: ScanProgress | undefined;
+  /** Whether to search the rest of the file even if nothing is where the last scan has found its end. */
+  readonly searches?: boolean;
+}
+
+/** Opens a WAL file, scans it with {@link scanEntries}, and closes it. @throws {DiskError} */
 export async function scanWalFile(
   disk: ReadOnlyDisk,
-  { folder, file, position = 0 }: { readonly folder: string; readonly file: WalFile; readonly position?: number },
+  { folder, file, progress, searches = false }: ScannedFile,
   visit: (entry: WalEntry) => void,
-): Promise<number> {
+): Promise<ScanProgress> {
+  const key = { walId: parseInt(file.walId, 16), salt: saltOf(file.sequence) };
   const handle = await disk.open(`${folder}/${walFileName(file)}`, "read");
   try {
-    const range = { position, endPosition: await handle.size() };
-    return await scanEntries(handle, parseInt(file.walId, 16), range, visit);
+    // The rest may be megabytes of an earlier set.
+    const wasAtEnd = progress !== undefined && !searches && progress.position >= progress.lastCommitPosition;
+    if (wasAtEnd && !await hasEntryAt(handle, key, progress.position)) return progress;
+    return await scanEntries(handle, key, { ...progress ?? UNSCANNED, endPosition: await handle.size() }, visit);
   } finally {
     await handle.close();
   }

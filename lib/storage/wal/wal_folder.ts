@@ -6,6 +6,7 @@
  *   while any partition may need the set, because they show which records are lost after damage.
  * - A manifest is removed only after `emptied.json` has its WAL's id. A partition that nobody opens keeps its pointer,
  *   and only these files tell an emptied WAL from a lost one.
+ * - A file is reused only after its set has durably left the manifest, and only by the session that has written it.
  * - All changes pass through the fence, whose epoch is that of the session.
  */
 
@@ -15,9 +16,9 @@ import { Mutex } from "../../base/async/mutex.ts";
 import { settleAll } from "../../base/async/settle_all.ts";
 import { neededWals, partitionStateOf, type WalPointer } from "../../partition_state.ts";
 import { folderOf } from "../../volume/disk/atomic_replace.ts";
-import { DiskError, ignoreDiskError, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
+import { DiskError, ignoreDiskError, ignoreNotFound, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
-import { Fence } from "../../volume/fence.ts";
+import { Fence, type TemporaryPath } from "../../volume/fence.ts";
 import { DELETED_FOLDER } from "../../volume/layout.ts";
 import { topicFolders } from "../../volume/own_entries.ts";
 import type { Platform } from "../../volume/platform.ts";
@@ -44,10 +45,17 @@ import {
 } from "./wal_files.ts";
 
 const WAL_ROLE = "wal";
-const ASKED_AT_ONCE = 8;
+export const ASKED_AT_ONCE = 8;
 /** The number of empty manifests that are kept for brokers of 0.4.0, which do not read `emptied.json`. */
 const KEPT_MANIFESTS = 8;
 const KEPT_WAL_IDS = 10_000;
+
+/** A file of a new set. */
+export interface LaneFile {
+  readonly handle: SegmentFile;
+  /** Includes the bytes of an earlier set, and the zeros that were written ahead. */
+  sizeBytes: number;
+}
 
 /** The entries of one log in one file set. */
 export interface LeftEntries extends WalLabel, Pick<WalPointer, "walId" | "logId"> {
@@ -73,6 +81,8 @@ export class WalFolder implements AsyncDisposable {
 
   /** The manifests of the other sessions, as the last sweep has read them. */
   #others: WalManifest[] = [];
+  /** The files that the next set takes over. Readers ignore their names, and the folder's next owner removes them. */
+  readonly #spares: TemporaryPath[] = [];
 
   /** @param own the manifest of this session's WAL; null for the folder of another node */
   private constructor(readonly fence: Fence, private readonly own: WalManifest | null) {}
@@ -96,24 +106,48 @@ export class WalFolder implements AsyncDisposable {
     );
   }
 
-  /** Adds a set of empty files to this session's WAL, and returns their write handles by lane. */
-  create(sequence: number, budget: HandleBudget): Promise<SegmentFile[]> {
+  /** Adds a set to this session's WAL, from the spare files or from new ones. Returns the open files by lane. */
+  create(sequence: number, budget: HandleBudget): Promise<LaneFile[]> {
+    const { fence } = this;
     const own = this.own!;
     const set = Array.from({ length: LANES }, (_, lane) => ({ walId: own.folderId, sequence, lane, version: 0 }));
-    const handles = set.map((file) => new SegmentFile(this.fence, budget, this.pathOf(file), "write"));
-    return this.#changing.run(() =>
-      this.fence.stage(handles, async (install) => {
-        await settleAll(handles.map(install));
-        await this.fence.sync();
-        await this.#save(own, [...own.files, ...set]);
-        return handles;
-      })
-    );
+    const handles = set.map((file) => new SegmentFile(fence, budget, this.pathOf(file), "write"));
+    return this.#changing.run(async () => {
+      const reused = this.#spares.map((temporary, lane) => ({ temporary, path: handles[lane].path }));
+      const fresh = handles.slice(reused.length);
+      try {
+        return await fence.stage(fresh, async (install) => {
+          await settleAll([...fresh.map(install), ...reused.length > 0 ? [fence.install(reused)] : []]);
+          this.#spares.length = 0;
+          await fence.sync();
+          await this.#save(own, [...own.files, ...set]);
+          return await settleAll(
+            handles.map(async (handle) => ({ handle, sizeBytes: fresh.includes(handle) ? 0 : await handle.size() })),
+          );
+        });
+      } catch (error) {
+        await Promise.all([...handles.map((handle) => handle.close()), this.#discardSpares()]);
+        throw error;
+      }
+    });
   }
 
-  /** Removes a file set of this session's WAL. No log may need the set's entries any more. */
-  remove(sequence: number): Promise<void> {
-    return this.#changing.run(() => this.#replace(this.own!.files.filter((file) => file.sequence === sequence), []));
+  /**
+   * Removes a file set of this session's WAL. No log may need the set's entries any more.
+   * @param isReusable whether to keep its files for the next set
+   */
+  remove(sequence: number, isReusable = false): Promise<void> {
+    const files = () => this.own!.files.filter((file) => file.sequence === sequence);
+    return this.#changing.run(() => this.#replace(files(), [], isReusable && this.#spares.length === 0));
+  }
+
+  /** Frees the space of the files that were kept for the next set. Never rejects. */
+  dropSpares(): Promise<void> {
+    return this.#changing.run(() => this.#discardSpares());
+  }
+
+  async #discardSpares(): Promise<void> {
+    for (const temporary of this.#spares.splice(0)) await this.fence.discard(temporary);
   }
 
   /**
@@ -147,6 +181,7 @@ export class WalFolder implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
+    await this.#discardSpares();
     await this.fence.release();
   }
 
@@ -215,7 +250,7 @@ export class WalFolder implements AsyncDisposable {
    * Replaces `files` in their manifest, and then removes them. Writes the manifest even if it no longer lists them,
    * because the write that took them out may not have been durable.
    */
-  async #replace(files: readonly WalFile[], replacement: readonly WalFile[]): Promise<void> {
+  async #replace(files: readonly WalFile[], replacement: readonly WalFile[], keeps = false): Promise<void> {
     if (files.length === 0) return;
     const [{ walId }] = files;
     const names = new Set(files.map(walFileName));
@@ -224,8 +259,14 @@ export class WalFolder implements AsyncDisposable {
     if (manifest !== undefined) {
       await this.#save(manifest, manifest.files.flatMap((file) => names.has(walFileName(file)) ? replacement : file));
     }
-    await this.fence.remove(files.map((file) => this.pathOf(file)));
+    const paths = files.map((file) => this.pathOf(file));
+    await (keeps ? settleAll(paths.map((path) => this.#keepAsSpare(path))) : this.fence.remove(paths));
     await this.fence.sync();
+  }
+
+  async #keepAsSpare(path: string): Promise<void> {
+    const temporary = this.fence.temporaryFor(path);
+    await this.fence.move(path, temporary).then(() => this.#spares.push(temporary), ignoreNotFound);
   }
 
   async #save(manifest: WalManifest, files: WalFile[]): Promise<void> {

@@ -13,8 +13,8 @@ export interface CommittedPiece extends SegmentPiece {
 
 /** A log that has entries in a file set. */
 export interface LogInSet {
-  /** Once the log is closed, only its flushed offset is kept, so that the log's memory can be freed. */
-  log: WalLog | Pick<WalLog, "flushedOffset">;
+  /** Once the log is closed, only its label and flushed offset are kept, so that the log's memory can be freed. */
+  log: WalLog | Pick<WalLog, "label" | "flushedOffset">;
   /** The offset after the log's last entry in the set. */
   readonly endOffset: number;
 }
@@ -24,6 +24,8 @@ export interface WalLog {
   readonly label: Uint8Array;
   /** The log's segments are synced below this offset. */
   readonly flushedOffset: number;
+  /** Monotonic; see `segment_visits.ts`. */
+  visitedAtMs: number;
   /**
    * Returns the next batches that are not yet part of a commit, and joins the queue again if they do not all fit into an
    * entry. Null if there are none, or if the log syncs its segment instead.

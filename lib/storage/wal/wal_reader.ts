@@ -12,7 +12,7 @@ import type { WalPointer } from "../../partition_state.ts";
 import { type DiskError, isGone, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { KnownCommits, laneOf, tableIn } from "./commit_table.ts";
 import { isEmptyLegacyWal } from "./legacy_wal.ts";
-import type { SegmentPiece, WalEntry } from "./wal_entry.ts";
+import type { ScanProgress, SegmentPiece, WalEntry } from "./wal_entry.ts";
 import { isFileLost, readWalFolder, scanWalFile, setsOf, type WalFile, walFileName, walFolderOf } from "./wal_files.ts";
 
 /** The cached entries of a WAL are dropped when no takeover has asked for them for this long. */
@@ -71,7 +71,7 @@ export class WalReader {
     } finally {
       wal.expiry?.cancel();
       // The WAL of a live broker keeps getting new sets. Drop the cache, or the entries of removed sets would pile up.
-      if (wal.hasRemovedSets) this.#wals.delete(key);
+      if (wal.removedSets.size > 0) this.#wals.delete(key);
       else wal.expiry = clock?.schedule(KEPT_MS, () => this.#wals.delete(key));
     }
   }
@@ -114,7 +114,7 @@ class ReadLog {
   }
 
   addPiece({ segmentBase, position, length, endOffset, followsWriteBack, bytes }: WalEntry, slabs: Slabs): void {
-    if (bytes === null || endOffset < this.#firstEndOffset) return;
+    if (bytes === null || endOffset < this.#firstEndOffset || this.pieces.get(endOffset)?.position === position) return;
     this.pieces.set(endOffset, { segmentBase, position, endOffset, batches: slabs.copy(bytes.subarray(-length)) });
     if (!followsWriteBack) return;
     this.#firstEndOffset = endOffset;
@@ -127,16 +127,16 @@ class ReadLog {
 /** One WAL, as far as it has been read. */
 class ReadWal {
   expiry: Timer | undefined;
-  /** Whether a set has left the manifest since it was read. */
-  hasRemovedSets = false;
+  /** The sets that have left the manifest since they were listed. Their files may have been overwritten while read. */
+  readonly removedSets = new Set<number>();
   /** The files that the manifest lists; null if the manifest is lost. */
   #listed: readonly WalFile[] | null = null;
   readonly #slabs = new Slabs();
   readonly #logs = new Map<number, ReadLog>();
   /** The known commits of each set of WAL files, by the set's sequence number. */
   readonly #sets = new Map<number, KnownCommits>();
-  /** Where reading continues in each file, by name; Infinity if the file is complete. */
-  readonly #positions = new Map<string, number>();
+  /** How far each file has been read, by name; null if the file is complete. */
+  readonly #progress = new Map<string, ScanProgress | null>();
   #readErrors: DiskError[] = [];
   /** The last synced commit whose table is lost. Any log may have had records in that commit. */
   #lastUnknown: CommitId | undefined;
@@ -158,7 +158,7 @@ class ReadWal {
       const isFinal = this.#readAtMs > assignedMs && known.damagedPaths.length === 0;
       if (isFinal || this.#answered >= question) return known;
       const asked = this.#questions;
-      const beganMs = clock?.monotonicMs() ?? -Infinity;
+      const beganMs = clock?.monotonicMs() ?? 0;
       this.#readAtMs = -Infinity;
       await this.#catchUp(disk);
       this.#readAtMs = beganMs;
@@ -169,11 +169,14 @@ class ReadWal {
 
   async #catchUp(disk: ReadOnlyDisk): Promise<void> {
     const tableCount = this.#tableCount;
-    await this.#readFiles(disk, new Set());
+    await this.#readFiles(disk, { searches: false });
     for (const commits of this.#sets.values()) commits.expectDurable();
-    // A live writer may add commit 4 to lane 0 after that lane was read, and then call commit 4 durable in lane 1. Read
-    // again, or commit 4 would count as lost.
-    if (this.#tableCount > tableCount) await this.#readFiles(disk, new Set());
+    if (this.#tableCount > tableCount && this.#lacksDurable()) {
+      // A live writer may add commit 4 to lane 0 after that lane was read, and then call commit 4 durable in lane 1.
+      await this.#readFiles(disk, { searches: true });
+      // It may also have written the set back meanwhile, and overwritten its files. The manifest says so before that.
+      await this.#list(disk);
+    }
     this.#lastUnknown = undefined;
     for (const [{ sequence }] of setsOf(this.#listed ?? [])) {
       const number = this.#sets.get(sequence)?.lastUnknown() ?? null;
@@ -181,11 +184,24 @@ class ReadWal {
     }
   }
 
+  /** Whether anything has not been found of the commits that are known to be durable. */
+  #lacksDurable(): boolean {
+    return this.#sets.values().some((commits) => commits.lastUnknown() !== null) ||
+      this.#logs.values().some(({ pieces, commits }) =>
+        commits.entries().some(([endOffset, commit]) => !pieces.has(endOffset) && this.#wasSynced(commit))
+      );
+  }
+
+  #wasSynced({ sequence, number }: CommitId): boolean {
+    return this.#commitsOf(sequence).wasSynced(number);
+  }
+
   #answer(logId: number): LoggedTail {
     const { pieces, commits } = this.#logs.get(logId) ?? new ReadLog();
     const unknown = this.#lastUnknown;
-    const synced = [...commits].filter(([, { sequence, number }]) => this.#commitsOf(sequence).wasSynced(number));
-    const lost = synced.filter(([endOffset]) => !pieces.has(endOffset)).map(([, commit]) => commit);
+    const synced = [...commits].filter(([, commit]) => this.#wasSynced(commit));
+    const lost = synced.filter(([endOffset, { sequence }]) => !pieces.has(endOffset) && !this.removedSets.has(sequence))
+      .map(([, commit]) => commit);
     if (unknown !== undefined) lost.push(unknown);
     const damagedPaths = this.#listed === null ? [this.folder] : [...new Set(lost.map((one) => this.#pathOf(one)))];
     const followsUnknown = unknown === undefined || synced.some(([, commit]) => isAfter(commit, unknown));
@@ -203,36 +219,45 @@ class ReadWal {
     return file ? `${this.folder}/${walFileName(file)}` : this.folder;
   }
 
-  /** @param missed the files that were already found gone once. If they are still gone, they count as lost. */
-  async #readFiles(disk: ReadOnlyDisk, missed: Set<string>): Promise<void> {
+  /** Reads the manifest. Resolves to the files that it lists, and those that exist. */
+  async #list(disk: ReadOnlyDisk): Promise<WalFile[]> {
     const { manifests, found } = await readWalFolder(disk, this.folder, this.walId);
-    const isOfWal = ({ walId }: WalFile) => walId === this.walId;
     const listed = manifests.find(({ folderId }) => folderId === this.walId)?.files;
     const sequences = new Set(listed?.map(({ sequence }) => sequence));
-    if (this.#listed?.some(({ sequence }) => !sequences.has(sequence))) this.hasRemovedSets = true;
+    for (const { sequence } of this.#listed ?? []) if (!sequences.has(sequence)) this.removedSets.add(sequence);
     this.#listed = listed ?? null;
+    return [...listed ?? [], ...found.filter(({ walId }) => walId === this.walId)];
+  }
+
+  /** @param missed the files that were already found gone once. If they are still gone, they count as lost. */
+  async #readFiles(disk: ReadOnlyDisk, how: { readonly searches: boolean }, missed = new Set<string>()): Promise<void> {
+    const files = await this.#list(disk);
     this.#readErrors = [];
     for (const commits of this.#sets.values()) commits.lostLanes.clear();
-    for (const set of setsOf([...listed ?? [], ...found.filter(isOfWal)])) {
-      const outcomes = await Promise.allSettled(set.map((file) => this.#readFile(disk, file)));
+    for (const set of setsOf(files)) {
+      const outcomes = await Promise.allSettled(set.map((file) => this.#readFile(disk, file, how.searches)));
       for (const [at, outcome] of outcomes.entries()) {
         if (outcome.status === "fulfilled") continue;
         const name = walFileName(set[at]);
         // The folder's owner may have replaced or removed the file meanwhile.
-        if (isGone(outcome.reason) && !missed.has(name)) return await this.#readFiles(disk, missed.add(name));
+        if (isGone(outcome.reason) && !missed.has(name)) return await this.#readFiles(disk, how, missed.add(name));
         if (!isFileLost(outcome.reason)) throw outcome.reason;
-        if (listed?.includes(set[at])) this.#noteLost(set[at], outcome.reason);
+        if (this.#listed?.includes(set[at])) this.#noteLost(set[at], outcome.reason);
       }
     }
   }
 
-  async #readFile(disk: ReadOnlyDisk, file: WalFile): Promise<void> {
+  async #readFile(disk: ReadOnlyDisk, file: WalFile, searches: boolean): Promise<void> {
     const name = walFileName(file);
-    const position = this.#positions.get(name) ?? 0;
-    if (position === Infinity) return;
+    const progress = this.#progress.get(name);
+    if (progress === null) return;
     const isComplete = this.#commitsOf(file.sequence).isClosed;
-    const next = await scanWalFile(disk, { folder: this.folder, file, position }, (entry) => this.#add(entry));
-    this.#positions.set(name, isComplete ? Infinity : next);
+    const next = await scanWalFile(
+      disk,
+      { folder: this.folder, file, progress, searches },
+      (entry) => this.#add(entry),
+    );
+    this.#progress.set(name, isComplete ? null : next);
   }
 
   #noteLost({ sequence, lane }: WalFile, error: DiskError): void {

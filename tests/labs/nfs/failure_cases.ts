@@ -5,9 +5,8 @@ import { Buffer } from "node:buffer";
 import { sleep, systemClock } from "../../../lib/base/clock.ts";
 import { apiVersionsRequest, apiVersionsResponse } from "../../../lib/protocol/messages/api_versions.ts";
 import { metadataRequest, metadataResponse } from "../../../lib/protocol/messages/metadata.ts";
-import { readUint32 } from "../../../lib/protocol/records/batch.ts";
 import { tableIn } from "../../../lib/storage/wal/commit_table.ts";
-import { scanEntries } from "../../../lib/storage/wal/wal_entry.ts";
+import { saltOf, scanEntries, UNSCANNED } from "../../../lib/storage/wal/wal_entry.ts";
 import { askAny, Load } from "../../support/brokers/cluster_load.ts";
 import { KeyedLoad } from "../../support/brokers/keyed_load.ts";
 import { RawClient } from "../../support/clients/raw_client.ts";
@@ -226,13 +225,15 @@ export async function survivesLossAmidCommits(cluster: LabCluster): Promise<void
 
 /** Reads from the tables in a broker's WAL, as the server has them, how many commits were in flight at once. */
 async function mostCommitsInFlight(server: Guest, { nodeId }: LabBroker): Promise<number> {
-  const text = await server.sh(`cat ${DATA}/.wal@kaas/${nodeId}/*.wal 2>/dev/null | base64`);
-  const bytes = Uint8Array.fromBase64(text);
-  if (bytes.length === 0) return 0;
+  const folder = `${DATA}/.wal@kaas/${nodeId}`;
+  const [, walId, sequence] =
+    /(\w{8})-(\d+)-\d-\d+\.wal/.exec(await server.sh(`ls -t ${folder} 2>/dev/null || true`)) ?? [];
+  if (walId === undefined) return 0;
+  const bytes = Uint8Array.fromBase64(await server.sh(`cat ${folder}/${walId}-${sequence}-*.wal 2>/dev/null | base64`));
   const read = (position: number, into: Uint8Array) => Promise.resolve(Buffer.from(bytes).copy(into, 0, position));
   let most = 0;
-  const range = { position: 0, endPosition: bytes.length };
-  await scanEntries({ read }, readUint32(bytes, 0), range, (entry) => {
+  const key = { walId: parseInt(walId, 16), salt: saltOf(Number(sequence)) };
+  await scanEntries({ read }, key, { ...UNSCANNED, endPosition: bytes.length }, (entry) => {
     const table = tableIn(entry);
     if (table !== null) most = Math.max(most, table.number - table.durableCount + 1);
   });

@@ -69,9 +69,9 @@ async function assertRefused(folder: string, message: RegExp): Promise<void> {
 }
 
 const unknownFormats: Record<string, (file: string) => Promise<void>> = {
-  "a later version": (file) => replaceJson(realDisk, file, { formatVersion: 4, clusterId: "a" }),
+  "a later version": (file) => replaceJson(realDisk, file, { formatVersion: 5, clusterId: "a" }),
   "a later version with other keys": (file) => replaceJson(realDisk, file, { formatVersion: "2.0" }),
-  "a later version with a wrong checksum": (file) => edit(file, ": 3", ": 4"),
+  "a later version with a wrong checksum": (file) => edit(file, ": 4", ": 5"),
   "no version": (file) => replaceJson(realDisk, file, { clusterId: "a" }),
 };
 
@@ -80,14 +80,14 @@ for (const [what, write] of Object.entries(unknownFormats)) {
     await write(file);
     await assertRefused(
       folder,
-      /^kaas .*unknown data format: .*cluster.json has .*formatVersion.*supports only 1 to 3;.*\n$/,
+      /^kaas .*unknown data format: .*cluster.json has .*formatVersion.*supports only 1 to 4;.*\n$/,
     );
   });
 }
 
 formatTest("A damaged cluster.json that shows no other version is restored, with its version", async (folder, file) => {
   const intact = Deno.readTextFileSync(file);
-  assert.equal(JSON.parse(intact).formatVersion, 3);
+  assert.equal(JSON.parse(intact).formatVersion, 4);
   for (const damaged of ["{", "formatVersion", "clusterId"]) {
     await edit(file, damaged, "x");
     await initialize(folder);

@@ -150,7 +150,7 @@ Deno.test({
       const left = () =>
         [...Deno.readDirSync(dataFolder)].map(({ name }) => name).filter((name) => name !== "__cluster");
       await until(() => {
-        const names = left().filter((name) => name !== ".deleted");
+        const names = left().filter((name) => name !== ".deleted" && name !== ".wal@kaas");
         const waiting = left().includes(".deleted") ? [...Deno.readDirSync(`${dataFolder}/.deleted`)] : [];
         return names.sort().join() === ".ballast@0,.ballast@1" && waiting.length === 0;
       }, "the folders to be gone");

@@ -18,7 +18,7 @@ import { succeeds } from "../../support/processes/programs.ts";
 import { canInjectFaults, InjectedFaults } from "../../support/volumes/injected_faults.ts";
 import { mayMount, mountImage } from "../../support/volumes/small_volume.ts";
 import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
-import { onWire, troubleTest } from "./trouble/support.ts";
+import { onWire, settings, troubleTest, untilHealth } from "./trouble/support.ts";
 
 const PARTITIONS = 16;
 const MIB = 1024 * 1024;
@@ -39,9 +39,9 @@ function walNames({ dataFolder }: TestCluster): string[] {
 }
 
 /** Creates a topic on broker 0, whose newest records are in the WAL. */
-async function loggedTopic(cluster: TestCluster, topic: string, valueBytes = 0): Promise<KeyedLoad> {
-  await cluster.createTopic(topic, PARTITIONS, {}, 0);
-  const load = new KeyedLoad(cluster, topic, PARTITIONS, valueBytes);
+async function loggedTopic(cluster: TestCluster, topic: string, valueBytes = 0, partitions = PARTITIONS) {
+  await cluster.createTopic(topic, partitions, {}, 0);
+  const load = new KeyedLoad(cluster, topic, partitions, valueBytes);
   await until(() => load.progress().then(() => walHas(cluster, topic)), "records in the WAL");
   return load;
 }
@@ -67,6 +67,29 @@ clusterTest("Undelete recovers records from the WAL, and --purge erases them", {
   await ask("topics undelete late");
   await late.verify();
 });
+
+clusterTest(
+  "A cleanup of empty files or of *.wal files loses no records unnoticed",
+  { brokerCount: 1, settings },
+  async (cluster) => {
+    const [broker] = cluster.brokers;
+    await cluster.createTopic("orders", 1);
+    const load = new KeyedLoad(cluster, "orders", 1);
+    const crashAndRemove = async (folder: string, ...which: string[]) => {
+      await until(
+        () => load.progress().then(() => globSync(`${cluster.dataFolder}/orders/0/*.wal`).length > 0),
+        "records in the WAL",
+      );
+      await broker.kill();
+      assert.ok(succeeds("find", folder, ...which, "-delete"));
+      await broker.restart();
+    };
+    await crashAndRemove(`${cluster.dataFolder}/orders`, "-empty");
+    await load.verify();
+    await crashAndRemove(cluster.dataFolder, "-name", "*.wal");
+    await untilHealth(broker, /orders\/0 .*the write-ahead log is missing/);
+  },
+);
 
 troubleTest("Clones, snapshots, backups and repair see the records in the WAL", true, async () => {
   using store = temporaryFolder();
@@ -134,6 +157,11 @@ clusterTest("A clean stop right after a crash leaves no WAL", { brokerCount: 2 }
   assert.deepEqual(globSync(".wal@kaas/*/*.wal", { cwd: cluster.dataFolder }), []);
 });
 
+/** Only a backlog of many partitions outgrows the ballast. That of a few is written back before. */
+function spreadBacklog(cluster: TestCluster): Promise<KeyedLoad> {
+  return loggedTopic(cluster, "orders", 8000, 128);
+}
+
 /** Waits until broker 0 has added the records that are only in the WAL to its ballast of `configuredBytes`. */
 async function untilBallastCovers(load: KeyedLoad, dataFolder: string, configuredBytes: number): Promise<void> {
   const bytesOf = (pattern: string) =>
@@ -157,7 +185,7 @@ troubleTest(
     const dataFolder = `${volume.folder}/data`;
     const settings = { "log.dir.ballast.bytes": String(2 * MIB) };
     await withCluster({ brokerCount: 1, dataFolder, settings, optionsOf: () => faults }, async (cluster) => {
-      const load = await loggedTopic(cluster, "orders", 50_000);
+      const load = await spreadBacklog(cluster);
       await untilBallastCovers(load, dataFolder, 2 * MIB);
       await cluster.brokers[0].kill();
       succeeds("dd", "if=/dev/zero", `of=${volume.folder}/other`, "bs=4096", "conv=fsync");
@@ -177,7 +205,7 @@ troubleTest(
     const dataFolder = `${volume.folder}/data`;
     const settings = { "log.dir.ballast.bytes": String(MIB) };
     await withCluster({ brokerCount: 2, dataFolder, settings, optionsOf: () => faults }, async (cluster) => {
-      const load = await loggedTopic(cluster, "orders", 50_000);
+      const load = await spreadBacklog(cluster);
       await untilBallastCovers(load, dataFolder, MIB);
       await cluster.brokers[0].kill();
       succeeds("dd", "if=/dev/zero", `of=${volume.folder}/other`, "bs=4096", "conv=fsync");

@@ -144,7 +144,8 @@ siteTest("Neither a failover nor a consumer at the end reads the indexes of a se
   const [log] = site.logs;
   assert.deepEqual(log.segmentBaseOffsets(), [0, logEndOffset]);
   assert.deepEqual(await offsetsOf(log, logEndOffset - 3), numbers(logEndOffset - 3, 4));
-  assertAtMost(site.readBytes, MB / 4);
+  // The index has 2 MB. The write-ahead log is read with its zeros.
+  assertAtMost(site.readBytes, MB);
 
   // Each record has its offset as its timestamp. The lookup completes the saved indexes, instead of rebuilding them.
   for (const offset of [1234, logEndOffset - 10]) assert.equal((await log.offsetForTimestamp(offset))?.offset, offset);

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { FORMAT_VERSION } from "../../../lib/volume/state/format_version.ts";
+import { FORMAT_VERSION, PREVIOUS_FORMAT } from "../../../lib/volume/state/format_version.ts";
 import { Cluster, longSessions, SESSION_MS } from "../../support/brokers/cluster_load.ts";
 import { KeyedLoad } from "../../support/brokers/keyed_load.ts";
 import { type BrokerProcess, startBroker, until } from "../../support/processes/broker_process.ts";
@@ -14,12 +14,22 @@ const COMMITS = { "0.1.0": "cb908dcd", "0.2.0": "7fda2066" };
 const PARTITIONS = 8;
 
 /** The versions that can be upgraded one broker at a time. */
-const ROLLING_COMMITS = { "0.3.0": "387aa5e5", "0.4.0": "98166ea5", "0.5.0": "bb56872a", "0.6.0": "18c74683" };
+const ROLLING_COMMITS = {
+  "0.3.0": "387aa5e5",
+  "0.4.0": "98166ea5",
+  "0.5.0": "bb56872a",
+  "0.6.0": "18c74683",
+  "0.7.0": "3ea371cd",
+};
 /** Enough partitions for each of three brokers to use its WAL. */
 const ROLLING_PARTITIONS = 60;
 
 function lacks(version: string, commit: string): boolean {
   return !isAvailable(`the Git history of ${version}`, succeeds("git", "cat-file", "-e", commit));
+}
+
+function formatOf(dataFolder: string): number {
+  return JSON.parse(Deno.readTextFileSync(`${dataFolder}/__cluster/cluster.json`)).formatVersion;
 }
 
 /** Unpacks a commit into `folder`, and returns the command that runs it. */
@@ -36,7 +46,6 @@ for (const [version, commit] of Object.entries(COMMITS)) {
     const folder = cleanup.use(temporaryFolder()).path;
     const oldKaas = unpack(commit, folder);
     const dataFolder = `${folder}/data`;
-    const format = () => JSON.parse(Deno.readTextFileSync(`${dataFolder}/__cluster/cluster.json`)).formatVersion;
     const start = async (nodeId: number, command?: string[]) => {
       const settings = { "node.id": `${nodeId}`, "broker.session.timeout.ms": `${SESSION_MS}` };
       return cleanup.adopt(await startBroker({ dataFolder, settings, command }), (broker) => broker.stop());
@@ -56,14 +65,14 @@ for (const [version, commit] of Object.entries(COMMITS)) {
     const load = new KeyedLoad(cluster, "orders", PARTITIONS);
     await load.progress();
     await assert.rejects(start(2), /runs an earlier version of kaas; stop all brokers/);
-    assert.ok(format() < FORMAT_VERSION);
+    assert.ok(formatOf(dataFolder) < FORMAT_VERSION);
     await old[1].terminate();
     await old[1].restart();
 
     const pids = [controller.pid, ...old.map((broker) => broker.pid())];
     for (const pid of pids) Deno.kill(pid, "SIGSTOP");
     const current = await start(0);
-    assert.equal(format(), FORMAT_VERSION);
+    assert.equal(formatOf(dataFolder), FORMAT_VERSION);
     servedBy(current);
     await load.progress(10);
     await current.kill();
@@ -112,16 +121,23 @@ for (const [version, commit] of Object.entries(ROLLING_COMMITS)) {
         await start(nodeId);
         await settle();
       }
+      // While an old broker runs, the format stays, and a broker can be rolled back.
+      await brokers[0].kill();
+      await load.progress();
+      await start(0, oldBroker);
+      await settle();
       for (const nodeId of [0, 2]) {
+        assert.equal(formatOf(`${folder}/data`), PREVIOUS_FORMAT);
         await brokers[nodeId].kill();
         await load.progress();
         await start(nodeId);
         await settle();
       }
-      // Both versions have the same data format, so the upgrade can be rolled back.
-      assert.equal(await brokers[1].terminate(), 0);
-      await start(1, oldBroker);
-      await settle();
+      const isUpgraded = () => brokers.every((broker) => /the data format is upgraded/.test(broker.logs()));
+      await until(isUpgraded, "the format to be raised", 60_000);
+      await assert.rejects(start(3, oldBroker), /unknown data format/);
+      await brokers[1].kill();
+      await load.progress();
       await load.verify();
     },
   );

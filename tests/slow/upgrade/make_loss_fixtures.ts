@@ -27,6 +27,7 @@ function withOldBroker(make: (broker: LossyBroker, folder: string) => Promise<vo
       dataFolder: `${folder}/data`,
       command: [Deno.execPath(), ...kaas, "broker"],
     });
+    broker.keepsWal = true;
     await make(broker, folder);
   });
 }

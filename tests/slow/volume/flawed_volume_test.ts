@@ -75,6 +75,12 @@ async function withFlawedVolume(
 const batch = (value: string, producer = {}) =>
   buildBatch({ timestamp: Date.now(), records: [{ value }], ...producer });
 
+/** A header makes this batch too large for the write-ahead log, so it is synced in its segment. */
+const largeBatch = (value: string, producer = {}) => {
+  const headers = [{ key: "padding", value: new Uint8Array(70_000) }];
+  return buildBatch({ timestamp: Date.now(), records: [{ value, headers }], ...producer });
+};
+
 /** Everything that can be read of a topic's partition 0; one reply may end where a segment does. */
 async function valuesOf(wire: WireBroker, topic: string): Promise<(string | null)[]> {
   const values: (string | null)[] = [];
@@ -109,7 +115,7 @@ Deno.test("A request whose sync hangs completes when the sync returns, blocks no
       transactionalId: null,
       transactionTimeoutMs: 60_000,
     });
-    const once = () => batch("once", { producerId, producerEpoch: 0, baseSequence: 0 });
+    const once = () => largeBatch("once", { producerId, producerEpoch: 0, baseSequence: 0 });
 
     const letGo = Promise.withResolvers<void>();
     disk.hook = (operation, path) => operation === "sync" && path.includes("/hangs/0/") ? letGo.promise : undefined;
@@ -137,7 +143,7 @@ Deno.test("After a failed sync, appends keep failing with KAFKA_STORAGE_ERROR wh
       if (operation === "sync" && path.includes("/fails/0/")) throw new DiskError("io", operation, path);
     };
     for (let tries = 0; tries < 3; tries++) {
-      const { errorCode } = await wire.produce("fails", batch(`try ${tries}`));
+      const { errorCode } = await wire.produce("fails", largeBatch(`try ${tries}`));
       assert.equal(errorCode, ErrorCode.KAFKA_STORAGE_ERROR);
       assert.deepEqual(await valuesOf(wire, "fails"), ["durable"]);
       await wire.append("works", { records: [{ value: "v" }] });
@@ -154,6 +160,8 @@ Deno.test("After a failed sync, appends keep failing with KAFKA_STORAGE_ERROR wh
 
 Deno.test("WriteTxnMarkers fails only for the partition and group shard whose syncs hang, and can be retried", async () => {
   await withFlawedVolume(async ({ wire, disk }) => {
+    // In the write-ahead log, a marker would not need its partition's segment.
+    disk.hook = failing("open-create", /\.wal@kaas/);
     for (const topic of ["t", "healthy"]) await wire.createTopic(topic);
     const shard = groupParticipant("g");
     const topics = [{ name: "t", partitionIndexes: [0] }, { name: shard.topic, partitionIndexes: [shard.partition] }, {
@@ -176,7 +184,9 @@ Deno.test("WriteTxnMarkers fails only for the partition and group shard whose sy
     };
     await until(async () => await abort() === "true,true,true", "the coordinator");
     const letGo = Promise.withResolvers<void>();
-    disk.hook = (operation, path) => operation === "sync" && /\/(t|groups)\//.test(path) ? letGo.promise : undefined;
+    const withoutWal = disk.hook;
+    disk.hook = (operation, path) =>
+      operation === "sync" && /\/(t|groups)\//.test(path) ? letGo.promise : withoutWal(operation, path);
     try {
       for (let tries = 0; tries < 2; tries++) {
         const answer = abort();
@@ -232,7 +242,7 @@ Deno.test("A partition on a full volume accepts records again once there is spac
       if (operation === "write" && path.endsWith(".log")) throw new DiskError("no-space", operation, path);
     };
     for (let tries = 0; tries < 2; tries++) {
-      assert.equal((await wire.produce("t", batch("refused"))).errorCode, ErrorCode.KAFKA_STORAGE_ERROR);
+      assert.equal((await wire.produce("t", largeBatch("refused"))).errorCode, ErrorCode.KAFKA_STORAGE_ERROR);
       assert.deepEqual(await valuesOf(wire, "t"), ["durable"]);
     }
     disk.hook = () => {};
@@ -263,7 +273,7 @@ Deno.test("A sync that ends after the session is not acknowledged", async () => 
     const letGo = Promise.withResolvers<void>();
     let syncing = false;
     disk.hook = (operation, path) => {
-      if (operation !== "sync" || !path.includes("/t/0/")) return;
+      if (operation !== "sync" || !/\/t\/0\/|\.wal$/.test(path)) return;
       syncing = true;
       return letGo.promise;
     };

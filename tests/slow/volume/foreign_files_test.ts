@@ -70,7 +70,7 @@ Deno.test(
       for (
         const line of [
           `repair --data ${dataFolder}`,
-          `free-space --data ${dataFolder}`,
+          `free-space --yes --data ${dataFolder}`,
           `partitions --data ${dataFolder}`,
           `inspect-partition t/0 --verify --data ${dataFolder}`,
           `standby ${url} --once --data ${standby}`,

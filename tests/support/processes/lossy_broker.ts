@@ -6,6 +6,7 @@ import { ErrorCode } from "../../../lib/base/errors.ts";
 import { nextOffset } from "../../../lib/protocol/records/batch.ts";
 import { batchesOf, fetchedRecords, WireClient } from "../brokers/wire_broker.ts";
 import { RawClient } from "../clients/raw_client.ts";
+import { emptyWal } from "../volumes/empty_wal.ts";
 import { temporaryFolder } from "../volumes/temporary_folder.ts";
 import { adminText, tryAdmin } from "./admin.ts";
 import { type BrokerOptions, type BrokerProcess, startBroker, until } from "./broker_process.ts";
@@ -17,6 +18,8 @@ export const TWO_PER_SEGMENT = { "segment.bytes": "400" };
 const errorNames = new Map<number, string>(Object.entries(ErrorCode).map(([name, code]) => [code, name]));
 
 export class LossyBroker implements AsyncDisposable {
+  /** Whether a kill leaves the newest records in the write-ahead log, and not in their segments. */
+  keepsWal = false;
   readonly #shelf = temporaryFolder();
   #copies = 0;
 
@@ -36,6 +39,7 @@ export class LossyBroker implements AsyncDisposable {
   /** Stops the broker, lets `act` change its files, and starts it again. */
   async restart(stop: "kill" | "terminate", act: () => unknown = () => {}): Promise<void> {
     await this.process[stop]();
+    if (stop === "kill" && !this.keepsWal) await emptyWal(this.process.dataFolder);
     await act();
     await this.process.restart();
     this.wire.client.close();

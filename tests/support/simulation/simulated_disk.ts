@@ -5,7 +5,8 @@
  * - **Crash.** After the n-th operation, or on demand, the machine stops. Every later call fails, and calls in flight
  *   may have a partial effect. {@link SimulatedDisk.restart} returns the disk after the reboot. Synced data is intact.
  *   Any part of the unsynced bytes survives (none, all, a prefix, some sectors, or zeros in place of data), as does any
- *   subset of the creations, renames and removals that no folder sync has covered.
+ *   subset of the creations, renames and removals that no folder sync has covered. Where a write is lost, the earlier
+ *   bytes stay. In a write-ahead log, an unfinished write may also destroy the rest of its first sector.
  * - **Failed sync.** Any part of the dirty pages reaches the volume. Later syncs succeed, but do not write the rest.
  *   Each handle that was open at the time gets the error once. The lost pages may or may not stay readable in the
  *   cache.
@@ -273,6 +274,7 @@ export class SimulatedDisk implements Disk {
       this.#changeNames(line, () => this.#volume.link(place!, file));
     }
     const node = asFile(nodeAt(place, line), line);
+    node.tearsSectors ||= path.includes(".wal@kaas/") && /\.wal\b[^/@]*$/.test(path);
     this.openHandles++;
     const handle = new SimulatedHandle(path, node, mode, this.#access);
     node.openedIn.set(handle, place!.folder);

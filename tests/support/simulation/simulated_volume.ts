@@ -12,7 +12,7 @@
 import type { SeededRandom } from "./seeded_random.ts";
 
 /** Unit in which a device writes: unsynced bytes are torn anywhere, or lost by the sector. */
-const SECTOR_BYTES = 512;
+export const SECTOR_BYTES = 512;
 
 type Change =
   | { readonly kind: "write"; readonly position: number; readonly bytes: Uint8Array }
@@ -68,6 +68,8 @@ export class FileNode {
   modifiedMs = 0;
   /** Syncs that failed so far. */
   failedSyncs = 0;
+  /** Whether an unfinished write may destroy a whole sector, with the bytes beside it that were synced. */
+  tearsSectors = false;
   /** For each open handle, the folder of the link through which it was opened. Windows guards only that folder. */
   readonly openedIn = new Map<object, FolderNode>();
   #current = new Content();
@@ -119,6 +121,7 @@ export class FileNode {
     left.identity = this.identity;
     left.#stable = this.#stable.copy();
     keepPart(left.#stable, this.#waiting, random);
+    if (this.tearsSectors) { for (const change of this.#waiting) tearSectors(left.#stable, change, random); }
     left.#current = left.#stable.copy();
     left.modifiedMs = this.modifiedMs;
     return left;
@@ -149,6 +152,14 @@ function keepPart(stable: Content, changes: readonly Change[], random: SeededRan
       stable.apply({ ...change, bytes: change.bytes.subarray(0, random.below(change.bytes.byteLength + 1)) });
     }
   }
+}
+
+/** May fill the sector in which a write begins with other bytes. */
+function tearSectors(stable: Content, change: Change, random: SeededRandom): void {
+  if (change.kind !== "write" || change.position >= stable.size || !random.chance(0.25)) return;
+  const position = change.position - change.position % SECTOR_BYTES;
+  const bytes = new Uint8Array(Math.min(SECTOR_BYTES, stable.size - position)).fill(random.below(256));
+  stable.apply({ kind: "write", position, bytes });
 }
 
 function keepSectors(stable: Content, change: Change, random: SeededRandom): void {

@@ -170,7 +170,8 @@ export class BackupWorld {
     const { topicId } = topics.get("t")!;
     const offsets = () => backedUpOffsetsReader(disk, clock, "data")(topicId, 0);
     const log = await this.takeOver(FOLDER, leaderEpoch, disk, { backup: { offsets }, onSuspect() {} });
-    const backups = () => backedUpLogs({ disk, config, stores: this.stores, dataFolder: "data" }, topicId, 0);
+    const backups = () =>
+      backedUpLogs({ disk, config, stores: this.stores, dataFolder: "data" }, { topic: "t", topicId, index: 0 });
     return async () => {
       for (const offset of log.segmentBaseOffsets()) log.suspect(offset);
       await log.heal({

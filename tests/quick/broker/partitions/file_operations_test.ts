@@ -18,7 +18,7 @@ import { intercept } from "../../../support/volumes/intercept.ts";
 import { batchOf, batchOfBytes, numbers, offsetsOf, produce } from "../../storage/support.ts";
 
 const FOLDER = "/data/t/0";
-const BUSY_PARTITIONS = WAL_LIMITS.fewLogs + 2;
+const BUSY_PARTITIONS = WAL_LIMITS.visitsPerSecond + 2;
 
 /** Returns the operations that a section of the page lists, sorted. */
 function budgetOf(heading: string): string[] {

@@ -188,7 +188,7 @@ Deno.test("A stalled partition releases leadership once, serves reads, and recov
     const partition = world.lead(0);
     const log = await opened(partition);
     await produce(log, batchOf(2));
-    world.hooked.hook = failing("sync", /\.log$/);
+    world.hooked.hook = failing("sync", /\.(log|wal)$/);
     assert.equal(await log.durable(append(log, batchOf(1)).ticket), ErrorCode.KAFKA_STORAGE_ERROR);
     assert.equal(partition.state, "stalled");
     assert.deepEqual(world.released(), [], "told when somebody asks");

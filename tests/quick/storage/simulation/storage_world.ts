@@ -22,6 +22,7 @@ import { type Disk, DiskError, ignoreDiskError } from "../../../../lib/volume/di
 import type { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
+import { SECTOR_BYTES } from "../../../support/simulation/simulated_volume.ts";
 import { takeOverFolder } from "../../../support/take_over.ts";
 import { HandleRegistry } from "../../../support/volumes/handle_registry.ts";
 import { noSession } from "../../../support/volumes/no_session.ts";
@@ -362,7 +363,14 @@ export class World {
       brokerEpoch,
       barrier: noSession,
       handles: this.#resources.handles,
-      limits: { fewLogs: 0, minSetBytes: fileBytes, maxSetBytes: fileBytes },
+      limits: {
+        backlogBytes: fileBytes,
+        visitsPerSecond: 0,
+        blockBytes: SECTOR_BYTES,
+        minSetBytes: fileBytes,
+        maxSetBytes: fileBytes,
+      },
+      mayOverwrite: () => true,
     });
     return wal;
   }

@@ -11,15 +11,14 @@ const STEP_MS = 20;
 /** Each partition's records are acknowledged by somebody else than `dead`. Answers how long that took. */
 async function serving(world: ClusterWorld, dead: Process): Promise<number> {
   const startMs = world.clock.monotonicMs();
-  for (let index = 0; index < PARTITIONS; index++) {
-    const before = world.acknowledgedIn("orders", index);
-    while (world.acknowledgedIn("orders", index) === before) {
-      assert.ok(world.clock.monotonicMs() - startMs < 10 * SESSION_MS, `orders/${index} is led by nobody`);
-      for (const leader of world.leaders("orders", index)) {
-        if (leader !== dead) world.produce(leader, "orders", index);
-      }
-      await world.pass(STEP_MS);
+  const before = Array.from({ length: PARTITIONS }, (_, index) => world.acknowledgedIn("orders", index));
+  const waiting = () => [...before.keys()].filter((index) => world.acknowledgedIn("orders", index) === before[index]);
+  while (waiting().length > 0) {
+    assert.ok(world.clock.monotonicMs() - startMs < 10 * SESSION_MS, `orders/${waiting()} is led by nobody`);
+    for (const index of waiting()) {
+      for (const leader of world.leaders("orders", index)) if (leader !== dead) world.produce(leader, "orders", index);
     }
+    await world.pass(STEP_MS);
   }
   return world.clock.monotonicMs() - startMs;
 }

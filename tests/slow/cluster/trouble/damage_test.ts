@@ -13,6 +13,7 @@ import { adminText } from "../../../support/processes/admin.ts";
 import { until } from "../../../support/processes/broker_process.ts";
 import { run } from "../../../support/processes/command_line.ts";
 import { ask, healthPortOf } from "../../../support/processes/health_checks.ts";
+import { emptyWal } from "../../../support/volumes/empty_wal.ts";
 import { onWire, read, settings, troubleTest, write } from "./support.ts";
 
 /** Empties the matching files below `__cluster`. */
@@ -86,6 +87,7 @@ troubleTest("After SIGKILL, a corrupt batch keeps its partition offline until it
     await cluster.createTopic("orders", 1);
     for (const value of values.slice(0, 20)) await append(value);
     await broker.kill();
+    await emptyWal(cluster.dataFolder);
     const folder = `${cluster.dataFolder}/orders/0`;
     const path = `${folder}/${readdirSync(folder).find((name) => name.endsWith(".log"))}`;
     damage(path, readFileSync(path).indexOf(values[5]));

@@ -187,8 +187,8 @@ for (const folder of ["t", "t/0"]) {
 clusterTest("A snapshot and a clone keep their records when a torn tail is truncated", oneBroker, async (cluster) => {
   const [broker] = cluster.brokers;
   const path = (await threeSegments(cluster)).at(-1)!;
-  const { size } = statSync(path);
   await adminText("snapshots create before --topics t", broker);
+  const { size } = statSync(path);
   await adminText("topics clone t early", broker);
   await broker.kill();
   appendFileSync(path, readFileSync(path).subarray(0, 90));

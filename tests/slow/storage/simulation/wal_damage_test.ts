@@ -197,6 +197,11 @@ function flipped(position: number) {
   return (bytes: Uint8Array) => bytes.with(position, bytes[position] ^ 4);
 }
 
+/** Damages the last entry of a file. Zeros pad its commit. */
+function flippedLast(bytes: Uint8Array): Uint8Array {
+  return flipped(bytes.findLastIndex((byte) => byte !== 0))(bytes);
+}
+
 Deno.test("A flipped bit in a WAL's records affects one partition, and one in its commit metadata none", async () => {
   for (const [name, entries] of await entriesByFile()) {
     for (const { filePosition, isTable } of entries) {
@@ -352,7 +357,7 @@ for (const [lost, fate] of ["marker", "folder"].flatMap((lost) => [[lost, "put b
     const { path } = (await world.walFiles())[1];
     const intact = await world.disk.readFile(path);
     const putBack = lost === "folder" ? await moveFolderAway(world) : () => world.setFile(path, intact);
-    if (lost === "marker") await world.setFile(path, flipped(intact.length - 1)(intact));
+    if (lost === "marker") await world.setFile(path, flippedLast(intact));
 
     const read = (log: PartitionLog) =>
       log.read({ offset: 0, maxBytes: 1, minOneBatch: true, limit: "lastStableOffset" });
@@ -386,8 +391,8 @@ Deno.test("A corrupt last commit in a set of WAL files is a loss if the next set
   await world.pass(50, 50);
   await leader.write([1], 10);
   await world.crash();
-  const [{ path, size }] = await world.walFiles();
-  await world.setFile(path, flipped(size - 1)(await world.disk.readFile(path)));
+  const [{ path }] = await world.walFiles();
+  await world.setFile(path, flippedLast(await world.disk.readFile(path)));
   await (await world.node(0).lead([1])).wal.sweep(world.areNeeded);
   await assert.rejects(world.node(1).lead([0]), LossError);
   await assertGivesUp(world, [0]);

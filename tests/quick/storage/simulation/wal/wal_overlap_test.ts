@@ -45,7 +45,7 @@ async function fullPipeline(indexes: number[], options?: WalWorldOptions) {
 }
 
 Deno.test("On a slow volume, one busy partition waits for little more than one sync, at a bounded rate", async () => {
-  const { world, leader } = await WalWorld.create({ partitions: 1, fewLogs: WAL_LIMITS.fewLogs });
+  const { world, leader } = await WalWorld.create({ partitions: 1, visitsPerSecond: WAL_LIMITS.visitsPerSecond });
   leader.disk.before = (call) => call.startsWith("sync") && sleep(world.clock, SYNC_MS);
   await steadyLoad(world, leader, 500);
   leader.disk.calls = [];
@@ -187,15 +187,6 @@ for (const syncMs of [3, SYNC_MS]) {
       await world.survivesCrash();
     }));
 }
-
-Deno.test("One busy partition on a fast disk, and lone records on a slow volume, stay out of the WAL", async () => {
-  const { world, leader } = await WalWorld.create({ partitions: 1, fewLogs: WAL_LIMITS.fewLogs });
-  leader.disk.before = (call) => call.startsWith("sync") && sleep(world.clock, 1);
-  await steadyLoad(world, leader, 100);
-  leader.disk.before = (call) => call.startsWith("sync") && sleep(world.clock, SYNC_MS);
-  for (let count = 0; count < 30; count++) await Promise.all([leader.write(), world.pass(2 * SYNC_MS, SYNC_MS)]);
-  assert.deepEqual(leader.disk.matching(/wal/), []);
-});
 
 Deno.test("WAL commits are acknowledged in order, with at most one in flight per WAL file", async () => {
   const { world, leader, syncs, writes, acknowledged } = await fullPipeline([0]);

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { sleep } from "../../../../../lib/base/clock.ts";
+import { logFileName } from "../../../../../lib/partition_state.ts";
 import { buildEndTransactionMarker } from "../../../../../lib/protocol/records/control.ts";
 import { inspectPartition } from "../../../../../lib/storage/inspection/partition_inspection.ts";
 import { defaultLogConfig } from "../../../../../lib/storage/log/log_config.ts";
@@ -12,13 +13,13 @@ import { WAL_LIMITS } from "../../../../../lib/storage/wal/write_ahead_log.ts";
 import { DiskError } from "../../../../../lib/volume/disk/disk.ts";
 import { folderOfPartition, WalWorld } from "./wal_world.ts";
 
-const { fewLogs } = WAL_LIMITS;
+const { visitsPerSecond } = WAL_LIMITS;
 /** Two sets of 15 s. */
 const DRAINED_MS = 31_000;
 
 Deno.test("A request, or a transaction's markers, take one sync however many partitions they touch", async () => {
   for (const partitions of [20, 200]) {
-    const { world, leader } = await WalWorld.create({ partitions, fewLogs });
+    const { world, leader } = await WalWorld.create({ partitions, visitsPerSecond });
     await leader.write();
     await leader.write();
     leader.disk.calls = [];
@@ -50,11 +51,46 @@ Deno.test("Batches that arrive during a WAL sync share the next sync, whatever t
   assert.equal(leader.disk.matching(/^sync/).length, 2);
 });
 
-Deno.test("A few busy partitions, and bulk data in many, never touch the WAL", async () => {
-  const { world, leader } = await WalWorld.create({ partitions: 20, fewLogs });
-  for (let round = 0; round < 20; round++) await leader.write(world.all.slice(0, fewLogs));
-  await leader.write(world.all, 70_000);
+Deno.test("Large batches, and records that come only now and then, never touch the WAL", async () => {
+  const { world, leader } = await WalWorld.create({ partitions: 20, visitsPerSecond });
+  for (let round = 0; round < 3; round++) {
+    await leader.write(world.all.slice(0, visitsPerSecond));
+    await leader.write(world.all, 70_000);
+    await world.pass(1000);
+  }
   assert.deepEqual(leader.disk.matching(/wal/), []);
+});
+
+Deno.test("A lone partition syncs its segment for the first record, and then only the WAL", async () => {
+  const { world, leader } = await WalWorld.create({ partitions: 1, visitsPerSecond });
+  leader.disk.calls = [];
+  await leader.write();
+  assert.deepEqual(leader.disk.calls.map(({ call }) => call.replace(/ .*\./, " ")), ["write log", "sync log"]);
+  leader.disk.calls = [];
+  for (let round = 0; round < 60; round++) await Promise.all([leader.write(), world.pass(50, 50)]);
+  assert.deepEqual([leader.disk.matching(/\.log$/), leader.counters.commits], [[], 60]);
+  await world.survivesCrash();
+});
+
+for (const removed of ["segment", "folder"]) {
+  Deno.test(`A partition that uses the WAL acknowledges nothing a second after its ${removed} was removed`, async () => {
+    const { world, leader } = await WalWorld.create({ partitions: visitsPerSecond, visitsPerSecond });
+    for (let round = 0; round < 3; round++) await leader.write();
+    const last = visitsPerSecond - 1;
+    const segment = logFileName(leader.logs[last].leaderEpoch, 0);
+    await world.disk.remove(folderOfPartition(last) + (removed === "segment" ? `/${segment}` : ""), {
+      recursive: true,
+    });
+    await world.pass(1000);
+    assert.equal(await leader.write(), last);
+    assert.equal(await leader.write([last]), 0);
+  });
+}
+
+Deno.test("A partition with much in the WAL is written back early, which bounds its memory", async () => {
+  const { leader } = await WalWorld.create({ partitions: 1, setBytes: 32 << 20 });
+  for (let round = 0; round < 250; round++) await leader.write([0], 60_000);
+  assert.ok(leader.resources.tails.unwrittenBytes < WAL_LIMITS.backlogBytes);
 });
 
 Deno.test("Records are written back at an even rate, after which an idle broker does no I/O", async () => {

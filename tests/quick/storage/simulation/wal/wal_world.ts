@@ -12,7 +12,7 @@ import { createResources } from "../../../../../lib/storage/log/resources.ts";
 import { PartitionLog } from "../../../../../lib/storage/partition_log.ts";
 import { walFolderOf } from "../../../../../lib/storage/wal/wal_files.ts";
 import type { EntriesNeeded } from "../../../../../lib/storage/wal/wal_folder.ts";
-import { WalCounters, WriteAheadLog } from "../../../../../lib/storage/wal/write_ahead_log.ts";
+import { WAL_LIMITS, WalCounters, WriteAheadLog } from "../../../../../lib/storage/wal/write_ahead_log.ts";
 import { folderOf, replaceFile } from "../../../../../lib/volume/disk/atomic_replace.ts";
 import type { Disk, FileHandle, OpenHints, OpenMode } from "../../../../../lib/volume/disk/disk.ts";
 import { listIfExists } from "../../../../../lib/volume/disk/list_if_exists.ts";
@@ -21,6 +21,7 @@ import { DiskWrapper } from "../../../../support/simulation/flawed_disk.ts";
 import { SeededRandom } from "../../../../support/simulation/seeded_random.ts";
 import { SimulatedClock } from "../../../../support/simulation/simulated_clock.ts";
 import { SimulatedDisk } from "../../../../support/simulation/simulated_disk.ts";
+import { SECTOR_BYTES } from "../../../../support/simulation/simulated_volume.ts";
 import { takeOverFolder } from "../../../../support/take_over.ts";
 
 export const DATA = "/data";
@@ -29,8 +30,10 @@ export interface WalWorldOptions {
   readonly seed?: number;
   readonly partitions?: number;
   /** Default 0: every small commit uses the WAL. */
-  readonly fewLogs?: number;
+  readonly visitsPerSecond?: number;
   readonly setBytes?: number;
+  /** Default: a sector. */
+  readonly blockBytes?: number;
   readonly config?: Partial<LogConfig>;
 }
 
@@ -137,12 +140,17 @@ export class WalNode {
   readonly wal: WriteAheadLog;
   hasSession = true;
   roomBytes = Infinity;
+  mayOverwrite = true;
   /** Whether each write fills its producer's window. Initially true in the worlds of odd seeds. */
   expedites: boolean;
   readonly #logger = { ...silentLogger, error: (message: string) => void this.world.errors.push(message) };
 
   constructor(private readonly world: WalWorld, nodeId: number, readonly disk: WatchedDisk) {
-    const { clock, random, options: { fewLogs = 0, setBytes = 1_000_000, seed = 0 } } = world;
+    const {
+      clock,
+      random,
+      options: { visitsPerSecond = 0, blockBytes = SECTOR_BYTES, setBytes = 1_000_000, seed = 0 },
+    } = world;
     this.expedites = seed % 2 === 1;
     this.barrier = new CommitBarrier(clock, () => this.hasSession, () => this.hasSession);
     this.wal = new WriteAheadLog({
@@ -156,7 +164,8 @@ export class WalNode {
       barrier: this.barrier,
       handles: this.resources.handles,
       counters: this.counters,
-      limits: { fewLogs, minSetBytes: setBytes, maxSetBytes: setBytes },
+      limits: { ...WAL_LIMITS, visitsPerSecond, blockBytes, minSetBytes: setBytes, maxSetBytes: setBytes },
+      mayOverwrite: () => this.mayOverwrite,
       roomBytes: () => this.roomBytes,
     });
   }
