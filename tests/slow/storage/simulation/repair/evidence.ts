@@ -47,6 +47,8 @@ export class Evidence {
   readonly #reported = new Set<string>();
   /** The leader epoch in which evidence was last destroyed; null once a later leader has written all of it anew. */
   #destroyedIn: number | null = null;
+  /** Whether the latest broker has started with read errors. A file that cannot be read gets no fingerprint. */
+  #hadReadErrors = false;
   /** The .log files as the latest base backup has them. */
   #backedUp = new Map<string, Uint8Array>();
   #hasCompacted = false;
@@ -124,10 +126,11 @@ export class Evidence {
     }
   }
 
-  /** A broker has started without read errors. If it reports the only harm, a missing file, it has seen that loss. */
-  started(): void {
+  /** A broker has started. If it has no read errors and reports the only harm, a missing file, it has seen that loss. */
+  started(hasReadErrors: boolean): void {
     const { world } = this;
-    if (world.broker === null || this.harms.size !== 1 || this.lostWalFiles > 0) return;
+    this.#hadReadErrors = hasReadErrors;
+    if (hasReadErrors || world.broker === null || this.harms.size !== 1 || this.lostWalFiles > 0) return;
     const [name] = this.harms.keys();
     const hasServed = this.#epochs.has(parseSegmentFileName(name)!.epoch);
     if (!hasServed || world.files.get(name) || world.problems.length === 0) return;
@@ -189,7 +192,7 @@ export class Evidence {
 
   stoppedCleanly(epoch: number): void {
     this.#epochs.set(epoch, true);
-    if (epoch > (this.#destroyedIn ?? -1)) this.#destroyedIn = null;
+    if (epoch > (this.#destroyedIn ?? -1) && !this.#hadReadErrors) this.#destroyedIn = null;
     if (this.#destroyedIn !== null) return;
     // A file that was harmed before its description was written cannot be described.
     for (const { name } of this.world.files.logs()) if (!this.harms.has(name)) this.#recorded.add(name);

@@ -50,7 +50,7 @@ export class Operator {
     const hasFaults = world.activeFaults.length > 0;
     await world.start(move && { ...move, from: "another broker", vacancy: undefined });
     evidence.observe();
-    if (!hasFaults) evidence.started();
+    evidence.started(hasFaults);
   }
 
   /** @param meanwhile what happens while no broker runs */
