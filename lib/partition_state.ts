@@ -6,6 +6,7 @@
  *     <stem>.remote                                         in place of a .log file that is in an object store
  *     <stem>.log.cut-<number>                               what a takeover or a repair has taken out of the log
  *     <leader epoch>-<node>-<manifest>-<WAL>-<log id>.wal   empty; the newest records may be in that write-ahead log
+ *     <that name>.copy-<offset>                             its copy; the records below the offset were acknowledged
  *     manifest.json  producer-state.snapshot  recovery-checkpoint.json  cleaner-checkpoint.json
  *     loss.json  loss-accepted.json                         what the log lacks; the request of `kaas repair` to give it up
  *     .owner.leader.<topic id>.<epoch>.<writer>-<n>/        the leader's fence, a folder
@@ -60,6 +61,8 @@ export interface WalPointer {
   readonly walId: string;
   /** Identifies the log in the WAL. No other topic or leader epoch has the same. */
   readonly logId: number;
+  /** The records below this offset were acknowledged. Only the name of a pointer's copy has it. */
+  readonly committedOffset?: number;
 }
 
 /** A file with which versions up to 0.7.0 recorded a loss; see `storage/repair/legacy_losses.ts`. */
@@ -149,23 +152,28 @@ export function parseSegmentFileName(name: string): (SegmentName & { readonly su
   return { epoch, baseOffset, suffix: match[3] as SegmentSuffix };
 }
 
-function walPointerName({ epoch, nodeId, manifestId, walId, logId }: WalPointer): string {
-  return `${epoch.toString(16).padStart(8, "0")}-${nodeId}-${manifestId}-${walId}-${logId}.wal`;
+/** Returns the name of a pointer or, with `committedOffset`, of its copy. Either file is enough. */
+export function walPointerName({ epoch, nodeId, manifestId, walId, logId, committedOffset }: WalPointer): string {
+  const name = `${epoch.toString(16).padStart(8, "0")}-${nodeId}-${manifestId}-${walId}-${logId}.wal`;
+  return committedOffset === undefined ? name : `${name}.copy-${committedOffset}`;
 }
 
-/** Returns the names of a pointer and of its copy. Either file is enough. */
-export function walPointerNames(pointer: WalPointer): [string, string] {
-  return [walPointerName(pointer), `${walPointerName(pointer)}.copy`];
-}
+const WAL_POINTER_NAME =
+  /^([0-9a-f]{8})-(0|[1-9]\d{0,9})-([0-9a-f]{8})-([0-9a-f]{8})-([1-9]\d{0,9})\.wal(?:\.copy-(0|[1-9]\d{0,15}))?$/;
 
-/** The inverse of {@link walPointerNames}. Returns null for any other name. */
+/** The inverse of {@link walPointerName}. Returns null for any other name. */
 export function parseWalPointer(name: string): WalPointer | null {
-  const match = /^([0-9a-f]{8})-(0|[1-9]\d{0,9})-([0-9a-f]{8})-([0-9a-f]{8})-([1-9]\d{0,9})\.wal(?:\.copy)?$/.exec(
-    name,
-  );
+  const match = WAL_POINTER_NAME.exec(name);
   if (match === null) return null;
-  const [, epoch, nodeId, manifestId, walId, logId] = match;
-  return { epoch: parseInt(epoch, 16), nodeId: Number(nodeId), manifestId, walId, logId: Number(logId) };
+  const [, epoch, nodeId, manifestId, walId, logId, offset] = match;
+  const pointer = { epoch: parseInt(epoch, 16), nodeId: Number(nodeId), manifestId, walId, logId: Number(logId) };
+  return offset === undefined ? pointer : { ...pointer, committedOffset: Number(offset) };
+}
+
+/** Keeps one of each pointer and its copies: the one that knows most. */
+function distinctPointers(pointers: readonly WalPointer[]): WalPointer[] {
+  const ascending = pointers.toSorted((a, b) => (a.committedOffset ?? -1) - (b.committedOffset ?? -1));
+  return [...new Map(ascending.map((one) => [walPointerName({ ...one, committedOffset: undefined }), one])).values()];
 }
 
 function parseLegacyLoss(name: string): LegacyLossFile | null {
@@ -233,7 +241,7 @@ export function partitionStateOf(files: Iterable<NamedFile>): PartitionState {
     segments,
     live,
     epoch: segments.reduce((highest, segment) => Math.max(highest, segment.epoch), -1),
-    walPointers: [...new Map(walPointers.map((pointer) => [walPointerName(pointer), pointer])).values()],
+    walPointers: distinctPointers(walPointers),
     legacyLosses,
     sideFiles: kept.sideFiles.sort(byName),
     orphans: orphans.sort(byName),

@@ -18,10 +18,10 @@ import type { DataFolders } from "../../cluster/topics/data_folders.ts";
 import {
   LOSS_NAME,
   neededWals,
+  parseWalPointer,
   pendingWalPointers,
   segmentFileName,
   SIDE_FILES,
-  walPointerNames,
 } from "../../partition_state.ts";
 import { readPartitionFolder } from "../../storage/takeover/partition_folder.ts";
 import { WalReader } from "../../storage/wal/wal_reader.ts";
@@ -175,7 +175,7 @@ async function replayIntoCopy(
       await file.close();
     }
   }
-  await fence.remove(state.walPointers.flatMap(walPointerNames).map((name) => `${fence.folder}/${name}`));
+  await fence.remove([...names].filter(parseWalPointer).map((name) => `${fence.folder}/${name}`));
 }
 
 async function assertLeading({ mayLead }: FolderMoveOptions): Promise<void> {

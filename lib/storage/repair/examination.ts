@@ -239,5 +239,7 @@ function problemOf(finding: Omit<Finding, "loss">, tail: LogTail | undefined, is
   if (finding.isMissing) return files ? `${name} is missing, and ${wal}` : `${name} is missing`;
   if (files) return wal;
   if (isOnlyEndInDoubt) return `no file is damaged now, but nothing shows that ${name} has all of its records`;
-  return tail?.lacksLater ? `the segment after ${name} is missing` : `${name} is shortened or damaged`;
+  if (tail?.lacksLater) return `the segment after ${name} is missing`;
+  const mayLackWal = copy.endOffset < (tail?.replay.syncedOffset ?? 0);
+  return `${name} is shortened or damaged${mayLackWal ? ", or the write-ahead log is an older copy" : ""}`;
 }

@@ -44,6 +44,9 @@ export interface WalLog {
    * @param isHoldingUp returns whether the commits of other logs wait for this write-back
    */
   writeBack(isHoldingUp: () => boolean): Promise<void>;
-  /** Removes the partition's pointer file to this WAL if its segments are synced, and it is idle or the WAL failed. */
-  dropPointerIfIdle(nowMs: number, hasWalFailed: boolean): Promise<unknown> | null;
+  /**
+   * Called about once a second. Removes the partition's pointer to this WAL if its segments are synced, and it is idle or
+   * the WAL failed. Otherwise, brings the pointer's copy up to date. Returns null if there is nothing to do.
+   */
+  tendPointer(nowMs: number, hasWalFailed: boolean): Promise<unknown> | null;
 }

@@ -53,7 +53,8 @@ export async function readWalReplay(
   return {
     patches: patchesOf(pieces),
     offsets: union(pieces.map(({ batches, endOffset }) => ({ firstOffset: baseOffset(batches), endOffset }))),
-    syncedOffset: Math.max(0, ...tails.map(({ syncedOffset }) => syncedOffset)),
+    // A WAL that was replaced by an older copy looks whole. Only the pointer shows that it had come further.
+    syncedOffset: Math.max(0, ...tails.flatMap((tail, at) => [tail.syncedOffset, pointers[at].committedOffset ?? 0])),
     isEndKnown: tails.every(({ isEndKnown }) => isEndKnown),
     damagedPaths: tails.flatMap(({ damagedPaths }) => damagedPaths),
     readError: tails.find(({ readError }) => readError)?.readError,

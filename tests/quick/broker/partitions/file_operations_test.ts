@@ -112,7 +112,7 @@ Deno.test("A partition's creation, first use and write-back make exactly the doc
   await world.assertBudget("First use", broker.open);
   await world.assertBudget("Joining the write-ahead log", broker.write);
   assert.deepEqual(await world.operationsOf(broker.write), []);
-  world.clock.advance(1000);
+  await world.assertBudget("Copying the pointer", () => Promise.resolve(world.clock.advance(1000)));
   await world.assertBudget("Write-back", () => broker.first().openLog!.flush());
 });
 

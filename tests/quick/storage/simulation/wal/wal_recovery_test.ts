@@ -119,16 +119,29 @@ for (const flaw of ["replay", "sync", "session check"] as const) {
   });
 }
 
-Deno.test("Records that are only in the WAL survive the loss of a pointer, whenever that has got its copy", async () => {
-  for (const partitions of [1, 2]) {
-    // With two partitions, the second has no visit at first.
-    const { world, leader } = await withLoggedRecords({ partitions, visitsPerSecond: 1 });
-    const folder = folderOfPartition(partitions - 1);
-    if (partitions === 2) await world.pass(1000).then(() => leader.write([1]));
+Deno.test("Records that are only in the WAL survive the loss of a pointer, also in a log that gets no visit", async () => {
+  for (const visitsPerSecond of [1, 0]) {
+    const { world } = await withLoggedRecords({ partitions: 1, visitsPerSecond });
+    const folder = folderOfPartition(0);
+    if (visitsPerSecond === 0) await world.pass(1100);
     const { name } = (await world.disk.list(folder)).find(({ name }) => name.endsWith(".wal"))!;
     await world.setFile(`${folder}/${name}`, null);
     await world.survivesCrash();
   }
+});
+
+Deno.test("A partition stays offline while its WAL is replaced by an older copy from the same session", async () => {
+  const { world, leader } = await withLoggedRecords({ partitions: 1, visitsPerSecond: 1 });
+  await world.pass(300);
+  const read = async ({ path }: { path: string }) => ({ path, bytes: await world.disk.readFile(path) });
+  const older = await Array.fromAsync(await world.walFiles(), read);
+  await leader.write();
+  await world.pass(1100);
+  await world.disk.syncFolder(folderOfPartition(0));
+  await world.crash();
+
+  for (const { path, bytes } of older) await world.setFile(path, bytes);
+  await assert.rejects(world.node(1).lead(), /the write-ahead log is an older copy/);
 });
 
 Deno.test("A successor reads a WAL once for all its partitions, closes it, and keeps the records' epoch", async () => {

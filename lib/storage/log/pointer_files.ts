@@ -1,0 +1,81 @@
+/**
+ * The files in a partition's folder that point to the write-ahead log (WAL): the pointer, and a copy in case that is lost.
+ * The copy has another suffix and is not empty, so that no cleanup of `*.wal` or of empty files takes both. Its name also
+ * says how far the log has come, which exposes a WAL that was replaced by an older version.
+ */
+
+import { Mutex } from "../../base/async/mutex.ts";
+import { settleAll } from "../../base/async/settle_all.ts";
+import { type WalPointer, walPointerName } from "../../partition_state.ts";
+import { ignoreDiskError } from "../../volume/disk/disk.ts";
+import { emptyFile, type Fence, type NewFile, syncedFile } from "../../volume/fence.ts";
+
+export class PointerFiles {
+  /** The offset in the name of the copy; null if there is none. */
+  copyOffset: number | null = null;
+  /** The files that may exist. */
+  readonly #paths = new Set<string>();
+  readonly #copyChanges = new Mutex();
+
+  constructor(
+    private readonly fence: Fence,
+    private readonly pointer: WalPointer,
+    private readonly label: Uint8Array,
+  ) {}
+
+  get mayExist(): boolean {
+    return this.#paths.size > 0;
+  }
+
+  /** Resolves when no change of the copy is in flight. */
+  get settled(): Promise<void> {
+    return this.#copyChanges.settled;
+  }
+
+  /** Creates the pointer and, with `copyOffset`, its copy. Durable when it resolves. @throws {DiskError} */
+  async create(copyOffset: number | null): Promise<void> {
+    await this.#add([emptyFile(this.#pathOf()), ...copyOffset === null ? [] : [this.#copy(copyOffset)]]);
+    // Another broker may sweep this WAL after a crash, and drops the entries of a partition in which it lists no pointer.
+    await this.fence.sync({ skipsVisibility: false });
+    this.copyOffset = copyOffset;
+  }
+
+  /** Creates or renames the copy. After a failure, the next call starts afresh. */
+  updateCopy(offset: number): Promise<void> | null {
+    if (!this.#copyChanges.isIdle) return null;
+    return this.#copyChanges.run(async () => {
+      const former = this.copyOffset;
+      this.copyOffset = null;
+      if (former === null) await this.#add([this.#copy(offset)]).then(() => this.fence.sync());
+      else {
+        // Needs no sync: the former name is still true.
+        this.#paths.add(this.#pathOf(offset));
+        await this.fence.move(this.#pathOf(former), this.#pathOf(offset));
+        this.#paths.delete(this.#pathOf(former));
+      }
+      this.copyOffset = offset;
+    }).catch(ignoreDiskError);
+  }
+
+  /** The files may survive a crash. @throws {DiskError} */
+  async remove(): Promise<void> {
+    await this.settled;
+    const paths = [...this.#paths];
+    this.#paths.clear();
+    this.copyOffset = null;
+    await settleAll(paths.map((path) => this.fence.removeObsolete(path)));
+  }
+
+  #add(files: readonly NewFile[]): Promise<void> {
+    for (const { path } of files) this.#paths.add(path);
+    return this.fence.add(files);
+  }
+
+  #copy(offset: number): NewFile {
+    return syncedFile({ path: this.#pathOf(offset), bytes: this.label });
+  }
+
+  #pathOf(committedOffset?: number): string {
+    return `${this.fence.folder}/${walPointerName({ ...this.pointer, committedOffset })}`;
+  }
+}
