@@ -165,7 +165,7 @@ async function readStore<T>(settings: Settings, store: string, inline: string[],
   const own = (...names: string[]) => names.flatMap((name) => settings[`ssl.${store}.${name}`] || []);
   const paths = own("location", "key.location");
   try {
-    const files = await Promise.all(paths.map(readInput));
+    const files = await Promise.all(paths.map((path) => readInput(path)));
     const texts = paths.length > 0 ? files.map((file) => storeAsPem(file, own("password")[0] ?? null)) : own(...inline);
     return texts.length > 0 ? parse(texts.join("\n")) : undefined;
   } catch (cause) {

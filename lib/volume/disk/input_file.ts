@@ -3,6 +3,12 @@
  * names only with all permissions.
  */
 
+import { Buffer } from "node:buffer";
+import { decodeText } from "../../base/text_decoding.ts";
+
+const MAX_INPUT_MIB = 16;
+const CHUNK_BYTES = 64 * 1024;
+
 /** The content of each pipe, by path. A pipe can be read only once, but a token file is read at each authentication. */
 const pipes = new Map<string, Promise<Uint8Array>>();
 
@@ -17,15 +23,28 @@ export function isDescriptor(path: string): boolean {
   return /^(-|\/dev\/fd\/\d+)$/.test(inputPath(path));
 }
 
-/** Returns all bytes of a file or pipe. @throws {Error} as `Deno.readFile` does */
-export function readInput(given: string): Promise<Uint8Array> {
+/** Returns all bytes of a file or pipe. @throws {Error} as `Deno.readFile` does, or if there are more than `maxMiB` */
+export function readInput(given: string, maxMiB = MAX_INPUT_MIB): Promise<Uint8Array> {
   const path = inputPath(given);
-  if (!isDescriptor(path)) return Deno.readFile(path);
-  if (!pipes.has(path)) pipes.set(path, path === "-" ? new Response(Deno.stdin.readable).bytes() : Deno.readFile(path));
+  if (!isDescriptor(path)) return readUpTo(path, maxMiB);
+  if (!pipes.has(path)) pipes.set(path, readUpTo(path, maxMiB));
   return pipes.get(path)!;
 }
 
-/** Like {@link readInput}, for UTF-8. */
-export async function readInputText(path: string): Promise<string> {
-  return new TextDecoder().decode(await readInput(path));
+/** Like {@link readInput}, for text. @throws {Error} also as {@link decodeText} does */
+export async function readInputText(path: string, maxMiB?: number): Promise<string> {
+  return await decodeText(await readInput(path, maxMiB));
+}
+
+/** Counts while it reads, since pipes and devices have no size. */
+async function readUpTo(path: string, maxMiB: number): Promise<Uint8Array> {
+  using file = path === "-" ? null : await Deno.open(path);
+  const buffer = new Uint8Array(CHUNK_BYTES);
+  const chunks: Uint8Array[] = [];
+  for (let size = 0, count; (count = await (file ?? Deno.stdin).read(buffer)) !== null;) {
+    size += count;
+    if (size > maxMiB * 2 ** 20) throw new Error(`it is larger than the limit of ${maxMiB} MiB`);
+    chunks.push(buffer.slice(0, count));
+  }
+  return new Uint8Array(Buffer.concat(chunks));
 }

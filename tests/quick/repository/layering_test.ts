@@ -80,6 +80,8 @@ const packages: Record<string, readonly string[]> = {
   "ajv/dist/2020.js": ["lib/registry/formats/json"],
   "ajv/dist/refs/json-schema-draft-06.json": ["lib/registry/formats/json"],
   "ajv-draft-04": ["lib/registry/formats/json"],
+  "@exodus/bytes/encoding-lite.js": ["lib/base"],
+  "csv-parse/sync": ["cli/admin"],
   "diff": ["lib/admin/schemas"],
   "jks-js": ["lib/security/tls"],
   "jose": ["lib/security/authentication"],
