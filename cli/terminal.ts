@@ -1,5 +1,7 @@
 /** Command output: results go to `out`, diagnostics to `err`. Injected, so that tests can capture it. */
 
+import { printable } from "../lib/base/text_table.ts";
+
 /** The two output streams of a command. Writes never throw; output to a closed pipe is dropped. */
 export interface Terminal {
   readonly out: (text: string) => void;
@@ -21,14 +23,6 @@ export function processTerminal(): Terminal {
 
 /** Starts a text that replaces the present line of `err`. */
 export const CLEAR_LINE = "\r\x1b[2K";
-
-/** Escapes, as JSON does, the characters that would control a terminal or reorder its text, except those in `kept`. */
-export function printable(text: string, kept = ""): string {
-  return text.replace(
-    /[\p{Cc}\p{Bidi_Control}\u2028\u2029]/gu,
-    (one) => kept.includes(one) ? one : `\\u${one.charCodeAt(0).toString(16).padStart(4, "0")}`,
-  );
-}
 
 /** Wraps a terminal to escape control characters, so that untrusted text cannot inject escape sequences. */
 export function escapingTerminal(terminal: Terminal): Terminal {

@@ -4,7 +4,7 @@ import { type Command, InvalidArgumentError } from "@commander-js/extra-typings"
 import type { ClientSettings } from "../../lib/admin/operations/security.ts";
 import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
 import { KafkaError } from "../../lib/base/errors.ts";
-import { exactJson, type Int64 } from "../../lib/base/int64.ts";
+import { exactJson } from "../../lib/base/int64.ts";
 import { formatAddress, type HostAndPort } from "../../lib/base/ip_address.ts";
 import { parseDurationMs } from "../../lib/base/units.ts";
 import { ClusterClient } from "../../lib/network/client/cluster_client.ts";
@@ -12,7 +12,6 @@ import { clusterFolderOf } from "../../lib/volume/layout.ts";
 import type { CommandContext } from "../command_context.ts";
 import { withProfile } from "../profiles/store.ts";
 import { secureFolder } from "../secure/settings.ts";
-import { type Column, textTable } from "../text_table.ts";
 import type { KubeSelection } from "./kube_bootstrap.ts";
 import { addLoginOptions, clientFileOf, loginOf, type LoginOptions, namesLogin } from "./login.ts";
 
@@ -154,14 +153,6 @@ export function printResult<T>(
   text: (result: T) => string,
 ) {
   terminal.out(options.json === true ? `${exactJson(result, 2)}\n` : text(result));
-}
-
-/** Formats a table. A title that starts with `#` marks a numeric, right-aligned column. */
-export function table(titles: readonly string[], rows: readonly (readonly (string | Int64 | null)[])[]): string {
-  const columns: Column[] = titles.map((title) =>
-    title.startsWith("#") ? { title: title.slice(1), align: "right" } : { title, align: "left" }
-  );
-  return textTable(columns, rows.map((row) => row.map((cell) => cell === null ? "-" : String(cell))));
 }
 
 /** Puts values of a repeatable option into a list. */

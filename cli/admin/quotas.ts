@@ -3,9 +3,10 @@
 import { Command } from "@commander-js/extra-typings";
 import type { QuotaHolder } from "../../lib/admin/operations/configs.ts";
 import { UsageError } from "../../lib/base/command_errors.ts";
+import { table } from "../../lib/base/text_table.ts";
 import type { ClusterClient } from "../../lib/network/client/cluster_client.ts";
 import type { CommandContext } from "../command_context.ts";
-import { collect, printResult, table, withCluster, withClusterOptions } from "./cluster_options.ts";
+import { collect, printResult, withCluster, withClusterOptions } from "./cluster_options.ts";
 
 const ENTITIES = [["user", "user"], ["clientId", "client-id"], ["ip", "ip"]] as const;
 

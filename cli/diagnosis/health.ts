@@ -8,15 +8,15 @@ import { brokerStatus } from "../../lib/admin/operations/status.ts";
 import { CommandFailure } from "../../lib/base/command_errors.ts";
 import { exactJson } from "../../lib/base/int64.ts";
 import { errorText } from "../../lib/base/observability/logger.ts";
+import { table, timeText } from "../../lib/base/text_table.ts";
 import { version } from "../../lib/base/version.ts";
 import { ClusterClient, type TopicMetadata } from "../../lib/network/client/cluster_client.ts";
 import { ConnectionFailure } from "../../lib/network/client/connection.ts";
 import { inputPath, isDescriptor } from "../../lib/volume/disk/input_file.ts";
-import { type ConnectedOptions, printResult, table, withCluster } from "../admin/cluster_options.ts";
+import { type ConnectedOptions, printResult, withCluster } from "../admin/cluster_options.ts";
 import type { CommandContext } from "../command_context.ts";
 import { type ExitCode, exitCode } from "../exit.ts";
 import { withRunnableCommands } from "../suggestions.ts";
-import { timeText } from "../text_table.ts";
 
 type Health = Awaited<ReturnType<typeof clusterHealth>>;
 

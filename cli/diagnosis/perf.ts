@@ -6,6 +6,7 @@ import { brokerStatus } from "../../lib/admin/operations/status.ts";
 import { settleAll } from "../../lib/base/async/settle_all.ts";
 import { sleep, systemRandom } from "../../lib/base/clock.ts";
 import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
+import { sizeText, table } from "../../lib/base/text_table.ts";
 import { ClusterClient } from "../../lib/network/client/cluster_client.ts";
 import { RecordReader } from "../../lib/network/client/record_reader.ts";
 import { RecordWriter } from "../../lib/network/client/record_writer.ts";
@@ -13,9 +14,8 @@ import { createTopicsRequest, createTopicsResponse } from "../../lib/protocol/me
 import { deleteTopicsRequest, deleteTopicsResponse } from "../../lib/protocol/messages/delete_topics.ts";
 import { purgeTopicRequest } from "../../lib/protocol/messages/snapshots.ts";
 import { ZERO_UUID } from "../../lib/protocol/schema.ts";
-import { type ConnectedOptions, printResult, table, withCluster } from "../admin/cluster_options.ts";
+import { type ConnectedOptions, printResult, withCluster } from "../admin/cluster_options.ts";
 import type { CommandContext } from "../command_context.ts";
-import { sizeText } from "../text_table.ts";
 
 export interface PerfOptions extends ConnectedOptions {
   /** In seconds. */

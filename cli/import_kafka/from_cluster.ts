@@ -15,20 +15,13 @@ import { shellWord } from "../../lib/base/advice.ts";
 import { systemClock, systemRandom } from "../../lib/base/clock.ts";
 import { CommandFailure } from "../../lib/base/command_errors.ts";
 import { counted } from "../../lib/base/counted.ts";
+import { sizeText, table } from "../../lib/base/text_table.ts";
 import { ClusterClient } from "../../lib/network/client/cluster_client.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
-import {
-  caCertsOf,
-  type ConnectedOptions,
-  connectionOf,
-  hostAndPort,
-  printResult,
-  table,
-} from "../admin/cluster_options.ts";
+import { caCertsOf, type ConnectedOptions, connectionOf, hostAndPort, printResult } from "../admin/cluster_options.ts";
 import { withState } from "../admin/volume_state.ts";
 import type { CommandContext } from "../command_context.ts";
 import { parsePastTime } from "../records/position.ts";
-import { sizeText } from "../text_table.ts";
 import { dataFolderOf } from "../volume/data_folder.ts";
 import { ProgressDisplay } from "./progress.ts";
 import { failureText, printReport } from "./report.ts";

@@ -3,8 +3,8 @@
 import type { CopyProgress } from "../../lib/admin/import_kafka/from_cluster/copier.ts";
 import { type Clock, repeat, type Timer } from "../../lib/base/clock.ts";
 import { counted } from "../../lib/base/counted.ts";
+import { sizeText } from "../../lib/base/text_table.ts";
 import { CLEAR_LINE, type Terminal } from "../terminal.ts";
-import { sizeText } from "../text_table.ts";
 
 /** A {@link CopyProgress}, with the speed and the remaining time as estimated from recent samples. */
 export interface CopyStatus extends CopyProgress {

@@ -5,11 +5,11 @@ import { CommandFailure } from "../../lib/base/command_errors.ts";
 import { counted } from "../../lib/base/counted.ts";
 import { KafkaError } from "../../lib/base/errors.ts";
 import { errorText } from "../../lib/base/observability/logger.ts";
+import { sizeText, table } from "../../lib/base/text_table.ts";
 import { DiskError } from "../../lib/volume/disk/disk.ts";
 import { DamagedFileError } from "../../lib/volume/disk/json_file.ts";
-import { printResult, table } from "../admin/cluster_options.ts";
+import { printResult } from "../admin/cluster_options.ts";
 import type { CommandContext } from "../command_context.ts";
-import { sizeText } from "../text_table.ts";
 
 /** Prints a report, with `lastLines` at its end. @throws {CommandFailure} if anything is missing */
 export function printReport(

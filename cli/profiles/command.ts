@@ -3,9 +3,10 @@
 import { resolve } from "node:path";
 import { Command } from "@commander-js/extra-typings";
 import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
+import { table } from "../../lib/base/text_table.ts";
 import { isProviderSetting } from "../../lib/config/config_providers.ts";
 import { isDescriptor } from "../../lib/volume/disk/input_file.ts";
-import { connectionOf, printResult, table, withConnectionOptions } from "../admin/cluster_options.ts";
+import { connectionOf, printResult, withConnectionOptions } from "../admin/cluster_options.ts";
 import { clientFileOf } from "../admin/login.ts";
 import type { CommandContext } from "../command_context.ts";
 import { Profiles } from "./store.ts";

@@ -6,6 +6,7 @@ import { type Clock, systemRandom, until } from "../../lib/base/clock.ts";
 import { CommandFailure } from "../../lib/base/command_errors.ts";
 import { counted } from "../../lib/base/counted.ts";
 import { isRetriable, KafkaError } from "../../lib/base/errors.ts";
+import { sizeText } from "../../lib/base/text_table.ts";
 import type { ClusterClient } from "../../lib/network/client/cluster_client.ts";
 import { type NewRecord, RecordWriter } from "../../lib/network/client/record_writer.ts";
 import { metadataRequest, metadataResponse } from "../../lib/protocol/messages/metadata.ts";
@@ -15,7 +16,6 @@ import { type ConnectedOptions, withCluster } from "../admin/cluster_options.ts"
 import type { CommandContext } from "../command_context.ts";
 import { ProgressBar } from "../progress_bar.ts";
 import type { Input } from "../streams.ts";
-import { sizeText } from "../text_table.ts";
 import { expiryCheck } from "./expired_records.ts";
 import { DEFAULT_FORMAT, formatLayout, type InputLayout, parseHeader } from "./format.ts";
 import { jsonLayout } from "./json_lines.ts";

@@ -7,12 +7,13 @@ import { andThen } from "../../lib/base/async/yielding.ts";
 import { systemClock } from "../../lib/base/clock.ts";
 import { CommandFailure } from "../../lib/base/command_errors.ts";
 import { errorText } from "../../lib/base/observability/logger.ts";
+import { printable } from "../../lib/base/text_table.ts";
 import type { ClusterClient } from "../../lib/network/client/cluster_client.ts";
 import type { ReadRecord } from "../../lib/network/client/record_reader.ts";
 import { RegistryError } from "../../lib/registry/api.ts";
 import { parseSchema } from "../../lib/registry/formats/parse_schema.ts";
 import { type RecordPart, schemaHeaderOf, withSchemaId } from "../../lib/registry/schema_ids.ts";
-import { printable, type Terminal } from "../terminal.ts";
+import { type Terminal } from "../terminal.ts";
 import type { InputLayout } from "./format.ts";
 
 const strictUtf8 = new TextDecoder("utf-8", { fatal: true });

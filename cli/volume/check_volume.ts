@@ -8,6 +8,7 @@ import type { MountView } from "../../lib/admin/check_volume/check.ts";
 import type { VolumeReport } from "../../lib/admin/check_volume/run.ts";
 import { keepAlive, systemClock, within } from "../../lib/base/clock.ts";
 import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
+import { type Column, textTable } from "../../lib/base/text_table.ts";
 import { DiskError } from "../../lib/volume/disk/disk.ts";
 import { fileSystemOf } from "../../lib/volume/disk/file_system.ts";
 import { probeLocks } from "../../lib/volume/disk/machine.ts";
@@ -16,7 +17,6 @@ import { hostAndPort, integerFrom } from "../admin/cluster_options.ts";
 import type { CommandContext, SetExitCode } from "../command_context.ts";
 import { exitCode } from "../exit.ts";
 import { CLEAR_LINE, type Terminal } from "../terminal.ts";
-import { type Column, textTable } from "../text_table.ts";
 import { checkFormat } from "./data_folder.ts";
 
 const DEFAULT_SECONDS = 10;

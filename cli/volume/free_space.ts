@@ -3,9 +3,9 @@
 import { Command } from "@commander-js/extra-typings";
 import { systemRandom } from "../../lib/base/clock.ts";
 import { CommandFailure } from "../../lib/base/command_errors.ts";
+import { sizeText } from "../../lib/base/text_table.ts";
 import type { CommandContext } from "../command_context.ts";
 import { requireConsent } from "../consent.ts";
-import { sizeText } from "../text_table.ts";
 import { usedDataFolderOf } from "./data_folder.ts";
 
 const SHOWN_TOPICS = 10;

@@ -8,6 +8,7 @@ import { repairAdviceAt } from "../../lib/base/advice.ts";
 import { systemClock } from "../../lib/base/clock.ts";
 import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
 import { errorText, silentLogger } from "../../lib/base/observability/logger.ts";
+import { sizeText, textTable } from "../../lib/base/text_table.ts";
 import { lastAssignment } from "../../lib/cluster/membership/assignment_file.ts";
 import { nodeIdOf } from "../../lib/cluster/membership/broker_record.ts";
 import { DataFolders } from "../../lib/cluster/topics/data_folders.ts";
@@ -26,7 +27,6 @@ import type { CommandContext, SetExitCode } from "../command_context.ts";
 import { exitCode } from "../exit.ts";
 import { ProgressBar } from "../progress_bar.ts";
 import type { Terminal } from "../terminal.ts";
-import { sizeText, textTable } from "../text_table.ts";
 import { checkFormat } from "./data_folder.ts";
 import { defaultDataFolder } from "./default_folder.ts";
 

@@ -4,6 +4,7 @@ import { type AclSource, servedAcls, storedAcls } from "../../../lib/admin/opera
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
 import { parseAddress, parseRange } from "../../../lib/base/ip_address.ts";
+import { table } from "../../../lib/base/text_table.ts";
 import {
   type Acl,
   type AclFilter,
@@ -21,7 +22,7 @@ import { AclTable } from "../../../lib/security/authorization/acl_table.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { requireConsent } from "../../consent.ts";
 import { type ExitCode, exitCode } from "../../exit.ts";
-import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
+import { type ConnectedOptions, printResult, withCluster } from "../cluster_options.ts";
 import { withVolumeState } from "../volume_state.ts";
 
 interface AclOptions extends ConnectedOptions {

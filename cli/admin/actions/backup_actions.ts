@@ -28,6 +28,7 @@ import { CommandFailure } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
 import { KafkaError } from "../../../lib/base/errors.ts";
 import { errorText } from "../../../lib/base/observability/logger.ts";
+import { sizeText, table, timeText } from "../../../lib/base/text_table.ts";
 import type { Progress } from "../../../lib/broker/backup/snapshots/jobs.ts";
 import { commandSizes } from "../../../lib/config/memory_plan.ts";
 import { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
@@ -39,8 +40,7 @@ import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { requireConsent } from "../../consent.ts";
 import { ProgressBar, withProgress } from "../../progress_bar.ts";
-import { sizeText, timeText } from "../../text_table.ts";
-import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
+import { type ConnectedOptions, printResult, withCluster } from "../cluster_options.ts";
 import { liftedRetentionLines, limitsText } from "./retention_text.ts";
 
 const DEFAULT_REQUEST_TIMEOUT_S = 30;

@@ -3,6 +3,7 @@
 import { join } from "node:path";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import { errorText } from "../../../lib/base/observability/logger.ts";
+import { table } from "../../../lib/base/text_table.ts";
 import { issueCertificate, type KeyPair } from "../../../lib/security/tls/issuing.ts";
 import { certificatesIn, identityIn, storeAsPem } from "../../../lib/security/tls/key_stores.ts";
 import { principalMapper } from "../../../lib/security/tls/principal_names.ts";
@@ -10,7 +11,7 @@ import { readIfExists } from "../../../lib/volume/disk/atomic_replace.ts";
 import { readInput } from "../../../lib/volume/disk/input_file.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import type { CommandContext } from "../../command_context.ts";
-import { printResult, table } from "../cluster_options.ts";
+import { printResult } from "../cluster_options.ts";
 import { readPassword } from "../login.ts";
 
 export async function create(

@@ -16,6 +16,7 @@ import {
 import { readVolume, withStoredPlacement } from "../../../lib/admin/operations/volume.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
+import { table } from "../../../lib/base/text_table.ts";
 import type { Placement } from "../../../lib/cluster/controller/placement.ts";
 import { type BrokerRow, brokerRows, stateOfBroker } from "../../../lib/cluster/membership/cluster_report.ts";
 import { brokerIdOf } from "../../../lib/cluster/membership/worker_ids.ts";
@@ -29,7 +30,6 @@ import {
   type ConnectedOptions,
   hasClusterFlag,
   printResult,
-  table,
   usesKubernetesDiscovery,
   withCluster,
 } from "../cluster_options.ts";

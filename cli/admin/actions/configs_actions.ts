@@ -8,11 +8,12 @@ import {
   ResourceType,
 } from "../../../lib/admin/operations/configs.ts";
 import { UsageError } from "../../../lib/base/command_errors.ts";
+import { table } from "../../../lib/base/text_table.ts";
 import { groupSettings } from "../../../lib/config/group_config.ts";
 import { brokerSetting } from "../../../lib/config/settings.ts";
 import { topicSetting } from "../../../lib/config/topic_settings.ts";
 import type { CommandContext } from "../../command_context.ts";
-import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
+import { type ConnectedOptions, printResult, withCluster } from "../cluster_options.ts";
 
 interface ResourceOptions extends ConnectedOptions {
   readonly topic?: string[] | undefined;

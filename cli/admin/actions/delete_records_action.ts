@@ -3,10 +3,11 @@
 import { deleteRecordsBefore, type RecordsToDelete } from "../../../lib/admin/operations/partitions.ts";
 import { UsageError } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
+import { table } from "../../../lib/base/text_table.ts";
 import { LATEST } from "../../../lib/network/client/offsets.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { requireConsent } from "../../consent.ts";
-import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
+import { type ConnectedOptions, printResult, withCluster } from "../cluster_options.ts";
 import { topicsAndPartitions } from "../topic_arguments.ts";
 import { warnOfRemainingCopies } from "./snapshots_actions.ts";
 

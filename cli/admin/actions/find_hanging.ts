@@ -4,8 +4,9 @@ import { findHangingTransactions } from "../../../lib/admin/operations/hanging_t
 import { partitionsOf } from "../../../lib/admin/operations/partitions.ts";
 import { CommandFailure } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
+import { table } from "../../../lib/base/text_table.ts";
 import type { CommandContext } from "../../command_context.ts";
-import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
+import { type ConnectedOptions, printResult, withCluster } from "../cluster_options.ts";
 import { topicsAndPartitions } from "../topic_arguments.ts";
 
 /** Longest transaction that brokers allow by default (transaction.max.timeout.ms). */

@@ -10,13 +10,13 @@ import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts"
 import { counted } from "../../../lib/base/counted.ts";
 import { ErrorCode, errorName } from "../../../lib/base/errors.ts";
 import { offsetsText } from "../../../lib/base/offset_range.ts";
+import { printable, table } from "../../../lib/base/text_table.ts";
 import type { TopicPartition } from "../../../lib/base/topic_partition.ts";
 import { BrokerRefusal } from "../../../lib/network/client/broker_refusal.ts";
 import { partitionKey } from "../../../lib/partition_state.ts";
 import { offsetDeleteRequest, offsetDeleteResponse } from "../../../lib/protocol/messages/offset_delete.ts";
 import type { CommandContext } from "../../command_context.ts";
-import { printable } from "../../terminal.ts";
-import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
+import { type ConnectedOptions, printResult, withCluster } from "../cluster_options.ts";
 import { topicsAndPartitions } from "../topic_arguments.ts";
 
 const SHOWN_RANGES = 20;

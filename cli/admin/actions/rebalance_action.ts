@@ -3,11 +3,12 @@
 import { systemClock, until } from "../../../lib/base/clock.ts";
 import { CommandFailure } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
+import { table } from "../../../lib/base/text_table.ts";
 import type { BrokerLoadChange, Move, Placement } from "../../../lib/cluster/controller/placement.ts";
 import type { BalancePolicy } from "../../../lib/cluster/membership/balance_policy.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { ProgressBar } from "../../progress_bar.ts";
-import { printResult, table } from "../cluster_options.ts";
+import { printResult } from "../cluster_options.ts";
 import { type SourceOptions, withPlacement } from "./cluster_actions.ts";
 
 export interface RebalanceOptions extends SourceOptions {

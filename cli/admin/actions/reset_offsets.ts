@@ -13,6 +13,7 @@ import {
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
 import type { Int64 } from "../../../lib/base/int64.ts";
+import { table } from "../../../lib/base/text_table.ts";
 import type { TopicPartition } from "../../../lib/base/topic_partition.ts";
 import { parseDurationMs } from "../../../lib/base/units.ts";
 import { isoDurationMs } from "../../../lib/config/group_config.ts";
@@ -20,7 +21,7 @@ import type { ClusterClient } from "../../../lib/network/client/cluster_client.t
 import { parsePartitionKey } from "../../../lib/partition_state.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { parseTime, printInstant } from "../../records/position.ts";
-import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
+import { type ConnectedOptions, printResult, withCluster } from "../cluster_options.ts";
 import { topicsAndPartitions } from "../topic_arguments.ts";
 
 export interface ResetOptions extends ConnectedOptions {

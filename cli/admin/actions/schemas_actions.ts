@@ -7,11 +7,11 @@ import { copyRegistry } from "../../../lib/admin/schemas/copy_registry.ts";
 import { differenceLines, readableText } from "../../../lib/admin/schemas/differences.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
+import { printable, table } from "../../../lib/base/text_table.ts";
 import { ignoreMissing, type Reference, type RegisteredSchema } from "../../../lib/registry/api.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { requireConsent } from "../../consent.ts";
-import { printable } from "../../terminal.ts";
-import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
+import { type ConnectedOptions, printResult, withCluster } from "../cluster_options.ts";
 import { askPassword } from "../login.ts";
 
 type Options<Own> = ConnectedOptions & Readonly<Own>;

@@ -11,13 +11,13 @@ import {
 } from "../../../lib/admin/operations/snapshots.ts";
 import { recoveryCopyLines } from "../../../lib/backup/snapshots/recovery_copies.ts";
 import { counted } from "../../../lib/base/counted.ts";
+import { sizeText, table, timeText } from "../../../lib/base/text_table.ts";
 import { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { requireConsent } from "../../consent.ts";
 import { withProgress } from "../../progress_bar.ts";
 import { parseInterval } from "../../records/position.ts";
-import { sizeText, timeText } from "../../text_table.ts";
-import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
+import { type ConnectedOptions, printResult, withCluster } from "../cluster_options.ts";
 
 type TopicsOptions = ConnectedOptions & { readonly topics?: string[] | undefined };
 

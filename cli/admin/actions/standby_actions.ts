@@ -21,6 +21,7 @@ import { sleep, systemClock, systemRandom, until } from "../../../lib/base/clock
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import type { HealthAddress } from "../../../lib/base/observability/health_server.ts";
 import { createLogger, errorText, silentLogger } from "../../../lib/base/observability/logger.ts";
+import { table, timeText } from "../../../lib/base/text_table.ts";
 import { concatenate } from "../../../lib/protocol/records/concatenate.ts";
 import { RecordsFault } from "../../../lib/protocol/records/fault.ts";
 import { recordsOf } from "../../../lib/protocol/records/record.ts";
@@ -32,9 +33,8 @@ import type { CommandContext } from "../../command_context.ts";
 import { requireConsent } from "../../consent.ts";
 import { DIVERGED, jsonPrinter } from "../../records/json_lines.ts";
 import { parseInterval, parsePastTime } from "../../records/position.ts";
-import { timeText } from "../../text_table.ts";
 import { dataFolderOf, requireStopped, usedDataFolderOf } from "../../volume/data_folder.ts";
-import { printResult, table } from "../cluster_options.ts";
+import { printResult } from "../cluster_options.ts";
 import { reportText, withStores } from "./backup_actions.ts";
 import { restoreAdvice } from "./restore_advice.ts";
 import { configsOf } from "./topics_actions.ts";

@@ -7,6 +7,7 @@ import { recoveryCopyLines } from "../../../lib/backup/snapshots/recovery_copies
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
 import { ErrorCode } from "../../../lib/base/errors.ts";
+import { table, timeText } from "../../../lib/base/text_table.ts";
 import { withoutUnit } from "../../../lib/base/units.ts";
 import { BrokerRefusal } from "../../../lib/network/client/broker_refusal.ts";
 import type { TopicMetadata } from "../../../lib/network/client/cluster_client.ts";
@@ -18,8 +19,7 @@ import { listDeletedTopicsRequest } from "../../../lib/protocol/messages/snapsho
 import { ZERO_UUID } from "../../../lib/protocol/schema.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { requireConsent } from "../../consent.ts";
-import { timeText } from "../../text_table.ts";
-import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
+import { type ConnectedOptions, printResult, withCluster } from "../cluster_options.ts";
 import { changesOf } from "./configs_actions.ts";
 import { warnOfRemainingCopies } from "./snapshots_actions.ts";
 

@@ -8,9 +8,10 @@ import {
   listTransactions,
 } from "../../../lib/admin/operations/transactions.ts";
 import { UsageError } from "../../../lib/base/command_errors.ts";
+import { table } from "../../../lib/base/text_table.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { requireConsent } from "../../consent.ts";
-import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
+import { type ConnectedOptions, printResult, withCluster } from "../cluster_options.ts";
 import { topicsAndPartitions } from "../topic_arguments.ts";
 
 export async function list(

@@ -7,6 +7,7 @@ import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts"
 import { ErrorCode } from "../../../lib/base/errors.ts";
 import { stopOnFailure } from "../../../lib/base/lifecycle.ts";
 import { errorText } from "../../../lib/base/observability/logger.ts";
+import { table } from "../../../lib/base/text_table.ts";
 import { topicNameProblem } from "../../../lib/cluster/topics/topic_name.ts";
 import { BrokerRefusal } from "../../../lib/network/client/broker_refusal.ts";
 import { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
@@ -15,7 +16,7 @@ import { type Acl, WILDCARD } from "../../../lib/security/authorization/acl.ts";
 import { randomText } from "../../../lib/security/sasl/scram.ts";
 import { isDescriptor } from "../../../lib/volume/disk/input_file.ts";
 import type { CommandContext } from "../../command_context.ts";
-import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
+import { type ConnectedOptions, printResult, withCluster } from "../cluster_options.ts";
 import { askPassword, readPassword } from "../login.ts";
 import { withVolumeState } from "../volume_state.ts";
 import { aclTable } from "./acls_actions.ts";

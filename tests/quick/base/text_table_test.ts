@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { sizeText, textTable } from "../../../cli/text_table.ts";
+import { sizeText, textTable } from "../../../lib/base/text_table.ts";
 
 Deno.test("A table's columns are as wide as their widest cells, and no line ends in blanks", () => {
   const columns = [{ title: "name", align: "left" }, { title: "n", align: "right" }, {

@@ -1,6 +1,14 @@
-/** Plain-text tables. Each column is as wide as its widest cell. */
+/** Plain text for people: tables, sizes and times. Each column is as wide as its widest cell. */
 
-import { printable } from "./terminal.ts";
+import type { Int64 } from "./int64.ts";
+
+/** Escapes, as JSON does, the characters that would control a terminal or reorder its text, except those in `kept`. */
+export function printable(text: string, kept = ""): string {
+  return text.replace(
+    /[\p{Cc}\p{Bidi_Control}\u2028\u2029]/gu,
+    (one) => kept.includes(one) ? one : `\\u${one.charCodeAt(0).toString(16).padStart(4, "0")}`,
+  );
+}
 
 /** A column's title and alignment. */
 export interface Column {
@@ -18,6 +26,14 @@ export function textTable(columns: readonly Column[], rows: readonly (readonly s
     );
     return `${cells.join("  ").trimEnd()}\n`;
   }).join("");
+}
+
+/** Formats a table. A title that starts with `#` marks a numeric, right-aligned column. */
+export function table(titles: readonly string[], rows: readonly (readonly (string | Int64 | null)[])[]): string {
+  const columns: Column[] = titles.map((title) =>
+    title.startsWith("#") ? { title: title.slice(1), align: "right" } : { title, align: "left" }
+  );
+  return textTable(columns, rows.map((row) => row.map((cell) => cell === null ? "-" : String(cell))));
 }
 
 /** Formats a size: `512 B`, `1.5 KiB`, `20 MiB`. */
