@@ -15,8 +15,8 @@ export interface CommandContext {
   readonly environment: Readonly<Record<string, string>>;
   /** What the user types to run kaas, if that is not `kaas`. */
   readonly invocation?: string;
-  /** Reads a text file. @throws the system error */
-  readonly readTextFile: (path: string) => Promise<string>;
+  /** Reads a text file, by default of up to 1 MiB. @throws the system error, or one that says what is wrong with it */
+  readonly readTextFile: (path: string, maxMiB?: number) => Promise<string>;
   /** Returns the ID of the file system that holds a path; null if there is no such path. */
   readonly deviceOf: (path: string) => Promise<number | null>;
   /**

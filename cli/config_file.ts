@@ -5,6 +5,11 @@
  */
 
 import { isAlias, isMap, isScalar, isSeq, LineCounter, type Node, parseDocument } from "yaml";
+import { MAX_SETTINGS } from "../lib/config/settings.ts";
+
+const MAX_ALIASES = 100;
+const MAX_DEPTH = 16;
+const MAX_ERRORS = 10;
 
 /** A setting as given in one source. `where` names the source in messages. */
 export interface GivenSetting {
@@ -24,40 +29,62 @@ export interface GivenSettings {
 /** Parses the text of a settings file. `path` is used only in messages. Never throws. */
 export function readConfigFile(path: string, text: string): GivenSettings {
   const lines = new LineCounter();
-  const document = parseDocument(text, { lineCounter: lines, prettyErrors: false, merge: true });
+  // The parser's search for repeated keys takes quadratic time, and a setting that is given twice is refused later.
+  const document = parseDocument(text, { lineCounter: lines, prettyErrors: false, merge: true, uniqueKeys: false });
   const at = (offset: number | undefined) => offset === undefined ? path : `${path}:${lines.linePos(offset).line}`;
   if (document.errors.length > 0) {
-    return { settings: [], problems: document.errors.map((error) => `${at(error.pos[0])}: ${error.message}`) };
+    return {
+      settings: [],
+      problems: document.errors.slice(0, MAX_ERRORS).map((error) => `${at(error.pos[0])}: ${error.message}`),
+    };
   }
   const settings: GivenSetting[] = [];
   const problems: string[] = [];
 
-  function visit(name: string, keyOffset: number | undefined, node: unknown): void {
-    const value = isAlias(node) ? node.resolve(document) : node;
+  let aliases = 0;
+  let entries = 0;
+
+  function resolved(node: unknown, where: string): unknown {
+    if (!isAlias(node)) return node;
+    if (++aliases > MAX_ALIASES) throw new RangeError(`${where}: aliases are used more than ${MAX_ALIASES} times`);
+    return node.resolve(document);
+  }
+
+  function visit(name: string, keyOffset: number | undefined, node: unknown, depth: number): void {
     const where = at((node as Node | null)?.range?.[0] ?? keyOffset);
-    if (isMap(value)) return visitMap(name, value.items);
+    if (depth > MAX_DEPTH) throw new RangeError(`${where}: nested more than ${MAX_DEPTH} deep, or within itself`);
+    const value = resolved(node, where);
+    entries += isSeq(value) ? value.items.length : 1;
+    if (entries > MAX_SETTINGS) throw new RangeError(`${where}: the file has more than ${MAX_SETTINGS} entries`);
+    if (isMap(value)) return visitMap(name, value.items, depth + 1);
     const items = isSeq(value) ? value.items : [value];
     const values: string[] = [];
     for (const item of items) {
-      const text = scalarText(isAlias(item) ? item.resolve(document) : item);
+      const text = scalarText(resolved(item, where));
       if (text !== null) values.push(text);
       else problems.push(`${where}: ${name} has no value here; leave the line out for the default`);
     }
     if (values.length === items.length) settings.push({ name, values, where });
   }
 
-  function visitMap(prefix: string, pairs: readonly { key: unknown; value: unknown }[]): void {
+  function visitMap(prefix: string, pairs: readonly { key: unknown; value: unknown }[], depth: number): void {
     for (const { key, value } of pairs) {
       const keyText = scalarText(key);
       const offset = (key as Node | null)?.range?.[0];
       if (keyText === null || keyText === "") problems.push(`${at(offset)}: expected the name of a setting`);
-      else visit(prefix === "" ? keyText : `${prefix}.${keyText}`, offset, value);
+      else visit(prefix === "" ? keyText : `${prefix}.${keyText}`, offset, value, depth);
     }
   }
 
   const root = document.contents;
-  if (isMap(root)) visitMap("", root.items);
-  else if (root !== null && !(isScalar(root) && root.value === null)) {
+  if (isMap(root)) {
+    try {
+      visitMap("", root.items, 1);
+    } catch (error) {
+      if (!(error instanceof RangeError)) throw error;
+      return { settings: [], problems: [error.message] };
+    }
+  } else if (root !== null && !(isScalar(root) && root.value === null)) {
     problems.push(`${at(root.range?.[0])}: expected settings as NAME: VALUE, one per line`);
   }
   return { settings, problems };

@@ -120,7 +120,9 @@ async function readConfig(path: string, byFlag: boolean, context: CommandContext
   try {
     text = await context.readTextFile(path);
   } catch (error) {
-    throw new UsageError([`${byFlag ? "--config" : "KAAS_CONFIG"}: cannot read ${path}: ${errorText(error)}`]);
+    throw new UsageError([
+      `${byFlag ? "--config" : "KAAS_CONFIG"}: cannot read ${path}: ${errorText(error, { forPeople: true })}`,
+    ]);
   }
   if (isProperties(text)) return propertiesSettings(path, text);
   // Load the YAML parser only if it is needed.

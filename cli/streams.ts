@@ -3,7 +3,7 @@
 import { fstatSync } from "node:fs";
 import { CommandFailure } from "../lib/base/command_errors.ts";
 import { errorText } from "../lib/base/observability/logger.ts";
-import { inputPath, isDescriptor } from "../lib/volume/disk/input_file.ts";
+import { inputChunks, inputPath, isDescriptor } from "../lib/volume/disk/input_file.ts";
 
 /** A file or standard input. It is opened when its chunks are read. */
 export interface Input {
@@ -22,8 +22,6 @@ export interface Streams {
   readonly write: (bytes: Uint8Array) => Promise<boolean>;
   readonly outIsFile: () => boolean;
 }
-
-const CHUNK_BYTES = 1024 * 1024;
 
 /** The streams of this process. */
 export const processStreams: Streams = {
@@ -49,9 +47,7 @@ export const processStreams: Streams = {
 
 async function* chunksOf(path: string): AsyncGenerator<Uint8Array> {
   try {
-    using file = path === "-" ? null : await Deno.open(path);
-    const buffer = new Uint8Array(CHUNK_BYTES);
-    for (let count; (count = await (file ?? Deno.stdin).read(buffer)) !== null;) yield buffer.slice(0, count);
+    yield* inputChunks(path);
   } catch (error) {
     unreadable(path, error);
   }

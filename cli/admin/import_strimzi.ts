@@ -4,6 +4,9 @@ import { CommandFailure } from "../../lib/base/command_errors.ts";
 import { errorText } from "../../lib/base/observability/logger.ts";
 import type { CommandContext } from "../command_context.ts";
 
+/** The YAML parser needs several hundred times as much memory. */
+const MAX_FILE_MIB = 4;
+
 export function importStrimziCommand({ terminal, readTextFile }: CommandContext) {
   return new Command("import-strimzi")
     .description("Print Strimzi's KafkaTopics and KafkaUsers as kaas resources.")
@@ -15,7 +18,7 @@ export function importStrimziCommand({ terminal, readTextFile }: CommandContext)
       try {
         // Kubernetes reads YAML 1.1, in which `no` is a boolean. Settings have up to 64 bits.
         const format = { version: "1.1", intAsBigInt: true } as const;
-        const documents = parseAllDocuments(await readTextFile(file), format).map((document) => {
+        const documents = parseAllDocuments(await readTextFile(file, MAX_FILE_MIB), format).map((document) => {
           if (document.errors.length > 0) throw document.errors[0];
           return document.toJS();
         });

@@ -7,10 +7,14 @@ import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
 import { errorText } from "../../lib/base/observability/logger.ts";
 import { ConfigProviders } from "../../lib/config/config_providers.ts";
 import { parseProperties } from "../../lib/config/properties.ts";
+import { MAX_SETTINGS } from "../../lib/config/settings.ts";
 import type { Connect } from "../../lib/network/client/connection.ts";
 import { readInputText } from "../../lib/volume/disk/input_file.ts";
 import type { CommandContext } from "../command_context.ts";
+import { settingWithHome } from "../home_paths.ts";
 import { processTerminal } from "../terminal.ts";
+import { isClientSetting, meantName } from "./client_names.ts";
+import type { KubeSelection } from "./kube_bootstrap.ts";
 
 /** Flag, description and environment variable of each option. */
 const loginFlags = {
@@ -31,6 +35,8 @@ const loginFlags = {
 
 export type LoginOptions = { readonly [K in keyof typeof loginFlags]?: string | true };
 
+type Address = KubeSelection & { readonly bootstrap?: string | undefined };
+
 /** Adds the options to a command. */
 export function addLoginOptions(command: { addOption(option: Option): unknown }): void {
   for (const [flag, doc, variable] of Object.values(loginFlags)) {
@@ -45,12 +51,33 @@ export function namesLogin(environment: CommandContext["environment"], options: 
   );
 }
 
+/** @throws {UsageError} if a variable is nearly one that says where to connect, or how */
+function refuseMisspelledVariables(environment: CommandContext["environment"]): void {
+  const own = ["PASSWORD", ...Object.values(loginFlags).map(([, , name]) => name)].map((name) => `KAAS_CLIENT_${name}`);
+  const given = Object.keys(environment).filter((name) => /^KAAS_/i.test(name) && environment[name] !== "");
+  for (const name of given) {
+    const meant = meantName(name, given, [...own, "KAAS_BOOTSTRAP", "KAAS_PROFILE"]);
+    if (meant) throw new UsageError([`${name}: unknown variable, did you mean ${meant}?`]);
+  }
+}
+
+/** Refuses a file that is the wrong one, or a template that was not filled in. The default would be another cluster. */
+function refuseEmptyFile({ environment }: CommandContext, options: LoginOptions & Address, file: ClientSettings): void {
+  const path = options.commandConfig ?? environment.KAAS_CLIENT_CONFIG;
+  const { bootstrap, cluster, namespace, kubeContext } = options;
+  if (!path || (bootstrap ?? cluster ?? namespace ?? kubeContext ?? environment.KAAS_BOOTSTRAP)) return;
+  if (file["bootstrap.servers"] !== "" && Object.keys(file).some(isClientSetting)) return;
+  throw new UsageError([`${path} names no cluster; set bootstrap.servers in it, or give --bootstrap`]);
+}
+
 /** Reads what the options name, and asks for a password that is missing. @throws {UsageError} */
 export async function loginOf(
   context: CommandContext,
-  options: LoginOptions,
+  options: LoginOptions & Address,
   file: ClientSettings,
 ): Promise<{ settings: ClientSettings; connect?: Connect }> {
+  refuseMisspelledVariables(context.environment);
+  refuseEmptyFile(context, options, file);
   try {
     const settings = await settingsOf(context, options, file);
     if (settings["security.protocol"] === "PLAINTEXT") return { settings };
@@ -64,18 +91,27 @@ export async function loginOf(
 /** Reads the `client.properties` that the options name, and fills in its placeholders. @throws {UsageError} */
 export async function clientFileOf({ environment }: CommandContext, options: LoginOptions): Promise<ClientSettings> {
   const path = options.commandConfig?.toString() ?? environment.KAAS_CLIENT_CONFIG;
+  if (options.commandConfig === "") throw new UsageError(["--command-config: expected the path of a file"]);
   const settings: ClientSettings = {};
   try {
     const all = parseProperties(path ? await readInputText(path) : "");
+    if (all.size > MAX_SETTINGS) throw new Error(`it has more than ${MAX_SETTINGS} entries`);
+    // librdkafka's name for it.
+    const mechanism = all.get("sasl.mechanism") ?? all.get("sasl.mechanisms");
+    if (mechanism) all.set("sasl.mechanism", mechanism);
+    const names = [...all.keys()];
     const providers = new ConfigProviders((name) => all.get(name)?.value, {
       environment,
       readTextFile: readInputText,
     });
-    for (const [name, { value }] of all) {
+    for (const [name, { value, line }] of all) {
+      const meant = meantName(name, names);
+      if (meant) throw new Error(`line ${line}: unknown setting ${name}, did you mean ${meant}?`);
       // Without `config.providers`, values that look like placeholders are literal. At worst, authentication fails.
-      settings[name] = all.has("config.providers")
+      const filled = all.has("config.providers")
         ? await providers.fill(value, /password|secret|jaas/.test(name))
         : value;
+      settings[name] = settingWithHome(name, filled, environment);
     }
   } catch (error) {
     throw new UsageError([`cannot use ${path}: ${errorText(error, { forPeople: true })}`]);
@@ -119,11 +155,14 @@ async function settingsOf(
   return { ...settings, "security.protocol": protocol };
 }
 
-/** Reads a password from a file, or from stdin if `path` is `-`. A final newline is not part of it. */
+/** Reads a password from a file, or from stdin if `path` is `-`. White space around it is not part of it. */
 export async function readPassword(path: string): Promise<string> {
-  return await readInputText(path).then((text) => text.replace(/\r?\n$/, ""), (error) => {
+  const text = await readInputText(path).catch((error) => {
     throw new UsageError([`cannot read ${path}: ${error.message}`]);
   });
+  const password = text.trim();
+  if (/[\r\n]/.test(password)) throw new UsageError([`${path} has several lines, expected only a password`]);
+  return password;
 }
 
 /** Asks on the terminal, without echo. @throws {UsageError} that recommends `flag`, if there is no terminal */

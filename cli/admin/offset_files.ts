@@ -1,9 +1,11 @@
 /** Reads the files of `--from-file`, which give an offset for each of some partitions, and name none twice. */
 
 import { UsageError } from "../../lib/base/command_errors.ts";
+import { parseInputJson } from "../../lib/base/input_json.ts";
 import { errorText } from "../../lib/base/observability/logger.ts";
 import type { TopicPartition } from "../../lib/base/topic_partition.ts";
 import { LATEST } from "../../lib/network/client/offsets.ts";
+import { LARGE_FILE_MIB } from "../../lib/volume/disk/input_file.ts";
 import type { CommandContext } from "../command_context.ts";
 
 export interface PartitionOffset extends TopicPartition {
@@ -43,7 +45,7 @@ export async function readCutFile(context: Files, path: string): Promise<Partiti
   const form = `expected {"partitions": [{"topic": "orders", "partition": 0, "offset": 1000}], "version": 1}`;
   let partitions: unknown;
   try {
-    partitions = JSON.parse(text)?.partitions;
+    partitions = Object(parseInputJson(text)).partitions;
   } catch (error) {
     throw refusal(path, `${errorText(error, { forPeople: true })}; ${form}`);
   }
@@ -58,7 +60,7 @@ export async function readCutFile(context: Files, path: string): Promise<Partiti
 }
 
 function textOf({ readTextFile }: Files, path: string): Promise<string> {
-  return readTextFile(path).catch((error) => {
+  return readTextFile(path, LARGE_FILE_MIB).catch((error) => {
     throw refusal(`cannot read ${path}`, errorText(error, { forPeople: true }));
   });
 }

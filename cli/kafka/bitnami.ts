@@ -88,8 +88,8 @@ function settingOf(name: string, value: string, where = "Bitnami's default"): Gi
 /** Reads a variable, or the file that `NAME_FILE` names. @throws {UsageError} */
 async function variable(name: string, { environment, readTextFile }: ProviderSources) {
   const where = environment[`${name}_FILE`] ? `${name}_FILE` : name;
-  const value = where === name ? environment[name] : await readTextFile(environment[where]).catch(() => {
-    throw new UsageError([`${where}: cannot read ${environment[where]}`]);
+  const value = where === name ? environment[name] : await readTextFile(environment[where]).catch((error) => {
+    throw new UsageError([`${where}: cannot read ${environment[where]}: ${error.message}`]);
   });
   return value ? { value: value.trim(), where } : null;
 }

@@ -1,5 +1,6 @@
 /** The variables with which the images of Apache and Confluent are told about key stores, their passwords, and a JAAS file. */
 
+import { UsageError } from "../../lib/base/command_errors.ts";
 import type { CommandContext } from "../command_context.ts";
 import type { GivenSetting } from "../config_file.ts";
 
@@ -10,11 +11,16 @@ const NO_USERS = "PlainLoginModule required;";
  * Translates the image's variables for secrets into settings. A variable whose file is unreadable yields no setting,
  * and is therefore reported as unused. An unreadable password file is also listed in `tlsProblems`, which matter only
  * if a listener has TLS.
+ * @throws {UsageError} if a file is not text
  */
 export async function imageSecrets(
   { environment, readTextFile }: Pick<CommandContext, "environment" | "readTextFile">,
 ): Promise<{ settings: GivenSetting[]; tlsProblems: string[] }> {
-  const read = (path: string) => readTextFile(path).catch(() => "");
+  const read = (path: string) =>
+    readTextFile(path).catch((error) => {
+      if (error instanceof SyntaxError) throw new UsageError([`cannot read ${path}: ${error.message}`]);
+      return null;
+    });
   const settings: GivenSetting[] = [];
   const tlsProblems: string[] = [];
   for (const [where, value] of Object.entries(environment)) {
@@ -22,12 +28,12 @@ export async function imageSecrets(
     const [, store, kind] = /^KAFKA_SSL_(KEY|KEYSTORE|TRUSTSTORE)_(FILENAME|CREDENTIALS)$/.exec(where) ?? [];
     if (kind === "FILENAME" && value !== "") add(`ssl.${store.toLowerCase()}.location`, `${SECRETS}/${value}`);
     if (kind === "CREDENTIALS" && value !== "") {
-      const password = await readTextFile(`${SECRETS}/${value}`).catch(() => null);
+      const password = await read(`${SECRETS}/${value}`);
       if (password === null) tlsProblems.push(`${where}: cannot read ${SECRETS}/${value}; mount that file`);
       add(`ssl.${store.toLowerCase()}.password`, password?.trim());
     }
     const jaas = where === "KAFKA_OPTS" && /-Djava\.security\.auth\.login\.config=(\S+)/.exec(value);
-    if (jaas) { for (const [name, entry] of jaasSettings(await read(jaas[1]))) add(name, entry); }
+    if (jaas) { for (const [name, entry] of jaasSettings(await read(jaas[1]) ?? "")) add(name, entry); }
   }
   return { settings, tlsProblems };
 }

@@ -2,7 +2,8 @@
  * Settings that were written for Apache Kafka: `server.properties`, and the `KAFKA_*` variables of its images.
  *
  * Kafka starts in spite of names that it does not know, and real configurations are full of them. So kaas reports such
- * a name and starts too, unless the cluster would be less protected without the setting.
+ * a name and starts too, unless the cluster would be less protected without the setting, or a file misspells one
+ * that has an effect. Variables get no such check, since other programs have `KAFKA_*` variables too.
  */
 
 import type { BrokerConfig } from "../../lib/config/broker_config.ts";
@@ -10,10 +11,18 @@ import { isProviderSetting } from "../../lib/config/config_providers.ts";
 import { isForListener, scopedTreatment } from "../../lib/config/listener_scope.ts";
 import { listenerSecurities, type ListenerSecurity } from "../../lib/config/listener_security.ts";
 import { parseProperties } from "../../lib/config/properties.ts";
-import { brokerSettings, editDistance, isBrokerSettingName, MAX_TYPING_ERRORS } from "../../lib/config/settings.ts";
+import {
+  brokerSetting,
+  brokerSettings,
+  editDistance,
+  isBrokerSettingName,
+  MAX_SETTINGS,
+  MAX_TYPING_ERRORS,
+  misspelledName,
+} from "../../lib/config/settings.ts";
 import { changesNothing, harmlessSettings, isProtective } from "../../lib/config/unused_settings.ts";
 import type { GivenSetting, GivenSettings } from "../config_file.ts";
-import { explainUnknown, resolveSettingName } from "../setting_names.ts";
+import { explainUnknown, resolveSettingName, shortNames } from "../setting_names.ts";
 import { isInPod } from "./implied_settings.ts";
 
 /** Parses a properties file. `path` is used only in messages. */
@@ -22,7 +31,36 @@ export function propertiesSettings(path: string, text: string): GivenSettings {
     parseProperties(text),
     ([name, { value, line }]) => ({ name, values: [value], where: `${path}:${line}` }),
   );
-  return split(all, (name) => resolveSettingName(name) !== undefined);
+  if (all.length > MAX_SETTINGS) {
+    return { settings: [], problems: [`${path}: the file has more than ${MAX_SETTINGS} entries`] };
+  }
+  const { settings, foreign = [] } = split(all, (name) => resolveSettingName(name) !== undefined);
+  const problems: string[] = [];
+  const others = foreign.filter((one) => {
+    const mistake = mistakeIn(one, settings);
+    if (mistake !== undefined) problems.push(`${one.where}: ${one.name}: ${mistake}`);
+    return mistake === undefined;
+  });
+  return { settings, foreign: others, problems };
+}
+
+/** The names whose absence changes what a broker does. */
+const effectiveNames: readonly string[] = [
+  "secure",
+  ...shortNames.map(({ name }) => name),
+  ...Object.keys(brokerSettings).filter((name) => brokerSetting(name)?.effect !== "accepted"),
+];
+
+/** Says what is wrong with an unknown entry of a file, if it was clearly meant for kaas. */
+function mistakeIn({ name, values: [value] }: GivenSetting, given: readonly GivenSetting[]): string | undefined {
+  if (reasons.some(([names]) => names.test(name))) return undefined;
+  const written = name === "export" ? value.split("=")[0] : name;
+  const meant = misspelledName(written.replace(/^(KAAS|KAFKA(_CFG)?)_/, ""), effectiveNames);
+  if (meant === undefined || given.some((one) => one.name === meant)) return undefined;
+  if (meant === "secure") return explainUnknown(meant);
+  return `${
+    /^KA(AS|FKA)_/.test(written) ? "a variable is not read from this file" : "unknown setting"
+  }, did you mean ${meant}?`;
 }
 
 /** The variables that Kubernetes makes for a Service whose name begins with `kafka`. */

@@ -14,6 +14,7 @@ export function produceCommand(context: CommandContext) {
     .option("-p, --partition <N>", "partition (default: by key, as in Kafka's Java producer)", integerFrom(0))
     .addOption(new Option("-f, --format <FORMAT>", "layout of the input (default: '%v\\n')").conflicts("json"))
     .addOption(new Option("--whole", "each file is one record").conflicts(["format", "json"]))
+    .addOption(new Option("--raw", "the input is not text: keep all bytes, and empty lines").conflicts("json"))
     .option("--schema <SUBJECT[:VERSION]>", "the values are JSON; encode them with this registered schema")
     .option("--key-schema <SUBJECT[:VERSION]>", "the keys are JSON; encode them with this registered schema")
     .option("--message <NAME>", "the Protobuf message of the values (default: the first)")

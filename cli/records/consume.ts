@@ -4,7 +4,9 @@ import { existingTopics } from "../../lib/admin/operations/partitions.ts";
 import { finishesWithin, sleep, systemClock } from "../../lib/base/clock.ts";
 import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
 import { counted } from "../../lib/base/counted.ts";
-import { type ReadRecord, RecordReader } from "../../lib/network/client/record_reader.ts";
+import type { ClusterClient } from "../../lib/network/client/cluster_client.ts";
+import { LATEST, offsetsAt } from "../../lib/network/client/offsets.ts";
+import { type Position, type ReadRecord, RecordReader } from "../../lib/network/client/record_reader.ts";
 import { concatenate } from "../../lib/protocol/records/concatenate.ts";
 import { type ConnectedOptions, withCluster } from "../admin/cluster_options.ts";
 import { topicsAndPartitions } from "../admin/topic_arguments.ts";
@@ -52,6 +54,8 @@ export async function consume(context: CommandContext, names: readonly string[],
     throw new UsageError(["--group: the group assigns the partitions; name whole topics"]);
   }
   await withCluster(context, options, async (client) => {
+    await refuseTimeAsOffset(client, names, "--from", from);
+    await refuseTimeAsOffset(client, names, "--until", until);
     // JSON lines are for exact copies.
     if (options.decode || !(options.raw || options.json)) {
       output.decode = decoding(client, terminal, options.decode === true);
@@ -112,6 +116,21 @@ export async function consume(context: CommandContext, names: readonly string[],
   if (output.count > 0) return;
   if (options.failIfEmpty) throw new CommandFailure("no records");
   if (terminal.errIsTerminal && !follows) terminal.err("No records. --follow waits for new ones.\n");
+}
+
+/** An offset beyond all ends would mean the end. But one that is also a time of this century was meant as that time. */
+async function refuseTimeAsOffset(
+  client: ClusterClient,
+  names: readonly string[],
+  flag: string,
+  position: Position | null,
+): Promise<void> {
+  const offset: number = Object(position).offset;
+  const timeMs = [offset, offset * 1000].find((ms) => ms >= Date.UTC(2001, 0) && ms < Date.UTC(2100, 0));
+  if (timeMs === undefined) return;
+  const ends = await offsetsAt(client.leaders(), await topicsAndPartitions(client, names, "TOPIC"), LATEST);
+  if (ends.some((end) => end >= offset)) return;
+  throw new UsageError([`${flag}: no partition reaches offset ${offset}; for the time, write @${timeMs}`]);
 }
 
 /** Prints records until the queue has none to give, or with `follows` until a signal. */

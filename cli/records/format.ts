@@ -14,6 +14,8 @@ export type Printer = (record: ReadRecord) => Uint8Array[];
 export interface InputLayout {
   /** What ends a record; null for the end of the file. */
   readonly terminator: Uint8Array | null;
+  /** Whether every piece is a record, so that a file need not be parsed before it is written. */
+  readonly takesAnything?: boolean;
   /** Returns why a piece of the input is not to be written, to follow "N lines"; null for a record. */
   whySkipped?(bytes: Buffer, topic: string): string | null;
   /** @throws {SyntaxError} */
@@ -85,6 +87,7 @@ export function formatLayout(format: string): InputLayout {
   }
   return {
     terminator: terminator.length === 0 ? Buffer.from("\n") : terminator,
+    takesAnything: prefix.length === 0 && fields.length === 1 && fields[0] === parsed["%v"],
     parse(bytes) {
       const record: NewRecord = {};
       let start = prefix.length;

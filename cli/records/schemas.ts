@@ -50,6 +50,7 @@ async function encoding(
   const schema = await parseSchema(await registry.sourceOf(registered));
   return {
     ...layout,
+    takesAnything: false,
     parse(bytes) {
       const record = layout.parse(bytes);
       const json = record[part];

@@ -18,7 +18,7 @@ import { realPath } from "./real_path.ts";
 /** The kind of file system, by mount point. */
 type Mounts = Readonly<Record<string, unknown>>;
 
-type Machine = Pick<CommandContext, "environment" | "deviceOf" | "readTextFile">;
+type Machine = Pick<CommandContext, "environment" | "deviceOf"> & { readonly mountTable?: string };
 
 /**
  * Refuses to create a cluster where a volume is missing, unless `cluster.create.enable` is given. Otherwise notes the
@@ -63,8 +63,9 @@ function mountsFile({ environment: { XDG_STATE_HOME, HOME } }: Machine): JsonFil
 }
 
 /** Leaves out bind mounts, which may have the device of the folder above them, and so would seem to be missing. */
-async function listedMountPoints({ readTextFile }: Machine): Promise<string[]> {
-  const table = await readTextFile("/etc/fstab").catch(() => "");
+async function listedMountPoints({ mountTable }: Machine): Promise<string[]> {
+  // The system allows any bytes in this file's comments.
+  const table = mountTable ?? await Deno.readTextFile("/etc/fstab").catch(() => "");
   return table.split("\n").map((line) => line.trim().split(/\s+/))
     .filter(([device, path = "", , options = ""]) =>
       !device.startsWith("#") && path.startsWith("/") && !/\br?bind\b/.test(options)

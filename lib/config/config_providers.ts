@@ -81,7 +81,9 @@ export class ConfigProviders {
       (file + sep).startsWith(join(resolve(one.trim()), sep))
     );
     if (isAllowed === false) fail("allowed.paths excludes it");
-    const text = await this.sources.readTextFile(file).catch(() => fail(`${file} cannot be read`));
+    const text = await this.sources.readTextFile(file).catch((error) =>
+      fail(`${file} cannot be read: ${error.message}`)
+    );
     return kind === "File" ? parseProperties(text).get(key)?.value ?? fail("the file has no such entry") : text;
   }
 }

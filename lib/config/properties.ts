@@ -21,8 +21,9 @@ export function parseProperties(text: string): Map<string, Property> {
   for (let at = 0; at < lines.length; at++) {
     if (commentOrBlank.test(lines[at])) continue;
     const line = at + 1;
-    let entry = lines[at].trimStart();
-    while (/(?<!\\)(\\\\)*\\$/.test(entry)) entry = entry.slice(0, -1) + (lines[++at] ?? "").trimStart();
+    let entry = "";
+    while (/(?<!\\)(\\\\)*\\$/.test(lines[at] ?? "")) entry += lines[at++].trimStart().slice(0, -1);
+    entry += (lines[at] ?? "").trimStart();
     const [, name, value] = /^((?:\\.|[^\\\s=:])*)\s*[=:]?\s*(.*)$/s.exec(entry)!;
     properties.set(unescaped(name), { value: unescaped(value).trim(), line });
   }

@@ -1,22 +1,26 @@
 /** Implements `kaas schemas`. */
 
-import { Buffer } from "node:buffer";
 import { extname } from "node:path";
 import { RegistryClient, restPath } from "../../../lib/admin/schemas/client.ts";
 import { copyRegistry } from "../../../lib/admin/schemas/copy_registry.ts";
 import { differenceLines, readableText } from "../../../lib/admin/schemas/differences.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
+import { parseInputJson } from "../../../lib/base/input_json.ts";
+import { decodeText, utf8Chunks } from "../../../lib/base/text_decoding.ts";
 import { printable, table } from "../../../lib/base/text_table.ts";
 import { ignoreMissing, type Reference, type RegisteredSchema } from "../../../lib/registry/api.ts";
+import { joinedUpTo, LARGE_FILE_MIB } from "../../../lib/volume/disk/input_file.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { requireConsent } from "../../consent.ts";
+import type { Input } from "../../streams.ts";
 import { type ConnectedOptions, printResult, withCluster } from "../cluster_options.ts";
 import { askPassword } from "../login.ts";
 
 type Options<Own> = ConnectedOptions & Readonly<Own>;
 type FileOptions = Options<{ subject: string; file: string; type?: string; reference?: Reference[]; normalize?: true }>;
 
+const MAX_EXPORTED_MIB = 128;
 const TYPES: Readonly<Record<string, string>> = { ".avsc": "avro", ".proto": "protobuf", ".json": "json" };
 
 export async function list(context: CommandContext, prefix: string | undefined, options: Options<{ deleted?: true }>) {
@@ -166,23 +170,31 @@ async function withPassword({ environment }: CommandContext, source: string): Pr
 
 /** Reads the schemas from the first line of an export. Stops there, since many records may follow. */
 async function readExported({ streams }: CommandContext, file: string): Promise<RegisteredSchema[]> {
-  const read: Uint8Array[] = [];
-  for await (const chunk of (await streams.input(file)).chunks) {
-    read.push(chunk);
-    if (chunk.includes(0x0a)) break;
-  }
-  const [line] = Buffer.concat(read).toString().split("\n", 1);
-  const first = await Promise.try(() => JSON.parse(line)).catch(() => null);
+  const line = await firstLineOf(await streams.input(file));
+  const first = Object(await Promise.try(() => parseInputJson(line)).catch(() => null));
   // An export without schemas begins with a record, or is empty.
-  if (first?.diverged === true || read.every((chunk) => chunk.length === 0)) return [];
-  const found = first?.schemas;
+  if (first.diverged === true || line === "") return [];
+  const found = first.schemas;
   if (Array.isArray(found) && found.every((one) => typeof one?.subject === "string" && one.id > 0)) return found;
   throw new CommandFailure(`${file} was not written by kaas diverged --export`);
 }
 
-async function textOf({ streams }: CommandContext, file: string): Promise<string> {
-  const { chunks } = await streams.input(file);
-  return new TextDecoder().decode(Buffer.concat(await Array.fromAsync(chunks)));
+/** Returns the first line that is not blank; "" if there is none. */
+async function firstLineOf({ name, chunks }: Input): Promise<string> {
+  let line = "";
+  let bytes = 0;
+  try {
+    for await (const chunk of utf8Chunks(chunks)) {
+      const [start, next] = (line === "" ? `${chunk}`.trimStart() : `${chunk}`).split("\n", 2);
+      line += start;
+      if (next !== undefined) break;
+      bytes += chunk.length;
+      if (bytes > MAX_EXPORTED_MIB * 2 ** 20) throw new SyntaxError(`larger than the limit of ${MAX_EXPORTED_MIB} MiB`);
+    }
+  } catch (error) {
+    throw error instanceof SyntaxError ? new CommandFailure(`${name}: its first line is ${error.message}`) : error;
+  }
+  return line;
 }
 
 function withRegistry<T>(
@@ -194,11 +206,14 @@ function withRegistry<T>(
 }
 
 async function submit<T>(context: CommandContext, options: FileOptions, path: string): Promise<T> {
-  const { file, type = TYPES[extname(file)], reference: references } = options;
+  const { file, type = TYPES[extname(file).toLowerCase()], reference: references } = options;
   if (type === undefined) {
     throw new UsageError([`--type: needed, since ${file} does not end in .avsc, .proto or .json`]);
   }
-  const schema = await textOf(context, file);
+  const { name, chunks } = await context.streams.input(file);
+  const schema = await joinedUpTo(chunks, LARGE_FILE_MIB).then(decodeText).catch((error) => {
+    throw error instanceof CommandFailure ? error : new CommandFailure(`cannot read ${name}: ${error.message}`);
+  });
   return await withRegistry(
     context,
     options,

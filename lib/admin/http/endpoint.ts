@@ -28,6 +28,8 @@ export interface EndpointOptions {
   /** If null, the endpoint takes `defaultAddress`, or a free port if that is busy. */
   readonly address: HttpAddress | null;
   defaultAddress(loginListeners: readonly ListenerSecurity[]): HttpAddress;
+  /** Whether it serves requests without credentials, although a listener requires them. */
+  readonly admitsAnonymous?: boolean;
   /** Default: {@link FEW_CONNECTIONS}. */
   maxConnections?(): number;
   /**
@@ -51,7 +53,7 @@ export function startEndpoint(options: EndpointOptions): RunningEndpoint | null 
   const loginListeners = listenerSecurities(config)
     .filter(({ hasSasl, clientAuth }) => !broker.authentication.isSecured || (hasSasl && clientAuth !== "required"));
   try {
-    if (loginListeners.length === 0) {
+    if (loginListeners.length === 0 && !options.admitsAnonymous) {
       throw new Error("it needs a SASL listener that does not require a client certificate");
     }
     return listen(options, loginListeners);
@@ -84,7 +86,7 @@ function listen(options: EndpointOptions, loginListeners: readonly ListenerSecur
     server = serve(0);
   }
   // The default address needs no warning: it is no more exposed than the listeners, which the startup log warns about.
-  if (address !== null && !isLocal && !broker.authentication.isSecured) {
+  if (address !== null && !isLocal && (options.admitsAnonymous || !broker.authentication.isSecured)) {
     logger.warn(`anyone on the network can use ${name} without authentication`);
   }
   const host = isWildcard(hostname) ? "localhost" : hostname;

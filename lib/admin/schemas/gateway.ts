@@ -39,6 +39,7 @@ export class RegistryGateway {
     { hosts, address }: RegistrySettings,
     private readonly loginListeners: readonly ListenerSecurity[],
     isLocal: boolean,
+    private readonly admitsAnonymous: boolean,
   ) {
     this.#containerNames = isLocal ? CONTAINER_HOST : PRIVATE_NAME;
     const own = broker.advertised.map(({ host }) => host);
@@ -53,11 +54,13 @@ export class RegistryGateway {
     const { authentication: { isSecured }, memory: { console: pool } } = this.broker;
     const { method, url } = request;
     const pathStart = url.indexOf("/", "https://".length);
+    const isAnonymous = !isSecured ||
+      (this.admitsAnonymous && request.headers.get("authorization") === null);
     try {
       if (isFromPage(request)) refuseCall("FOREIGN_ORIGIN", "requests from web pages are refused");
       // The host check prevents DNS rebinding. With authentication it is unnecessary: the attacker has no credentials.
-      if (!isSecured) this.#requireOwnHost(url.slice(0, pathStart));
-      const proof = isSecured ? await this.#logIn(request, clientHost) : ANONYMOUS;
+      if (isAnonymous) this.#requireOwnHost(url.slice(0, pathStart));
+      const proof = isAnonymous ? ANONYMOUS : await this.#logIn(request, clientHost);
       const caller = { principal: proof.principal, clientHost };
       const client = clientOf(caller);
       const hasBody = method === "POST" || method === "PUT";

@@ -22,12 +22,14 @@ export function startRegistry(
 ): RunningEndpoint | null {
   if (registry === null) return null;
   const affordable = Math.min(MAX_CONNECTIONS, PART_OF_MAX_CONNECTIONS * config.get("max.connections"));
+  const admitsAnonymous = config.get("registry.anonymous.enable");
   return startEndpoint({
     name: "the schema registry",
     broker,
     config,
     logger,
     address: registry.address,
+    admitsAnonymous,
     defaultAddress(loginListeners) {
       // A password must not open the registry on a network whose listeners need a certificate.
       const hosts = broker.listeners.filter(({ name }) => loginListeners.some((one) => one.name === name))
@@ -38,7 +40,8 @@ export function startRegistry(
     maxConnections: () => Math.max(FEW_CONNECTIONS, broker.descriptors.areScarce ? 0 : affordable),
     async load(loginListeners, isLocal) {
       const { RegistryGateway } = await import("./gateway.ts");
-      return new RegistryGateway(broker, await broker.schemas.service(), registry, loginListeners, isLocal);
+      const service = await broker.schemas.service();
+      return new RegistryGateway(broker, service, registry, loginListeners, isLocal, admitsAnonymous);
     },
     failureOf: (message) => ({ error_code: RegistryCode.INTERNAL, message }),
   });

@@ -38,6 +38,7 @@ import {
 } from "../../volume/state/change_lock.ts";
 import { GROUP_SHARD_COUNT } from "../membership/shard_layout.ts";
 import type { TopicDefinition } from "./deleted_topics.ts";
+import { warnIfOversized } from "./oversized_limits.ts";
 import { collisionKey, OFFSETS_TOPIC, unknownTopic } from "./topic_name.ts";
 import { type ManualLeaders, MAX_PARTITIONS_PER_REQUEST, nameTaken, type TopicPlan } from "./topic_plan.ts";
 import type { FolderTopicStore, StoredConfig, StoredTopic, TopicIdentity } from "./topic_store.ts";
@@ -154,7 +155,11 @@ export class Topics {
     );
     const affecting = new Set(Object.values(brokerSynonyms).flatMap((synonyms) => synonyms.map(({ name }) => name)));
     affecting.add("producer.id.expiration.ms").add("snapshot.interval.ms");
+    const checkSizeLimit = () =>
+      warnIfOversized(options.logger, "message.max.bytes", options.config.get("message.max.bytes"));
+    checkSizeLimit();
     options.config.onChange((changed) => {
+      if (changed.has("message.max.bytes")) checkSizeLimit();
       if ([...changed].some((name) => affecting.has(name))) this.#reconfigureAll();
     });
   }
@@ -643,6 +648,10 @@ export class Topics {
   }
 
   #put(topic: Topic): void {
+    const maxBytes = topic.overrides.get("max.message.bytes");
+    if (maxBytes !== this.#byId.get(topic.topicId)?.overrides.get("max.message.bytes")) {
+      warnIfOversized(this.#options.logger, "max.message.bytes", Number(maxBytes ?? 0), topic.name);
+    }
     this.#version++;
     this.#byName.set(topic.name, topic);
     this.#byId.set(topic.topicId, topic);

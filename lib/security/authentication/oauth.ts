@@ -16,6 +16,7 @@ import {
 import { repeat, type Timer } from "../../base/clock.ts";
 import { errorText } from "../../base/observability/logger.ts";
 import { userPrincipal } from "../../base/principal.ts";
+import { decodeText } from "../../base/text_decoding.ts";
 import type { ListenerSecurity } from "../../config/listener_security.ts";
 import { LoginFailure } from "../sasl/server.ts";
 import type { TlsEnvironment } from "../tls/listener_tls.ts";
@@ -127,14 +128,14 @@ export class OAuthValidator {
     return this.#reading ??= this.#read().then((text) => {
       this.#keys = { find: createLocalJWKSet(JSON.parse(text)), readMs: clock.monotonicMs() };
     }).catch((error) => {
-      const problem = error instanceof SyntaxError ? "not JSON" : errorText(error);
+      const problem = error instanceof SyntaxError ? "not JSON in UTF-8" : errorText(error);
       logger.error("cannot read the OAuth issuer's keys", { listener: this.security.name, problem });
     }).finally(() => this.#reading = null);
   }
 
   async #read(): Promise<string> {
     const { disk, clock } = this.environment;
-    if (this.#url.protocol === "file:") return new TextDecoder().decode(await disk.readFile(fileURLToPath(this.#url)));
+    if (this.#url.protocol === "file:") return decodeText(await disk.readFile(fileURLToPath(this.#url)));
     const fetching = this.#fetching = new AbortController();
     const timeout = clock.schedule(FETCH_TIMEOUT_MS, () => fetching.abort());
     try {

@@ -123,7 +123,10 @@ export async function httpClientStores(
   variables: Readonly<Record<string, string>> = {},
   otlp?: OtlpSettings | null,
 ): Promise<CertificateStore[]> {
-  const read = (path: string) => disk.readFile(path).then((bytes) => new TextDecoder().decode(bytes), () => "");
+  const read = async (path: string) => {
+    const { decodePem } = await import("../../base/text_decoding.ts");
+    return await disk.readFile(path).then(decodePem, () => "");
+  };
   const targets = [otlp?.metrics, otlp?.traces];
   const files = [
     { source: "DENO_CERT", use: "trusted", paths: [variables.DENO_CERT] },

@@ -5,6 +5,7 @@
 
 import { Buffer } from "node:buffer";
 import { X509Certificate } from "node:crypto";
+import { decodePem } from "../../base/text_decoding.ts";
 import { isVersion3 } from "../../network/key_proof.ts";
 import { meetsConstraints } from "./certificate_names.ts";
 import { type Asn1, contentOf, hasTag, membersOf, oidOf, parseDer, pemBlocks, toDer, toPem } from "./der.ts";
@@ -194,7 +195,7 @@ export function isStillTrusted(path: readonly Certificate[], needed: readonly Ce
 
 /** Returns the certificates that revocation lists name. Like a trust store, the file is trusted as it is. */
 export function revokedIds(file: Uint8Array): Set<string> {
-  const blocks = pemBlocks(Buffer.from(file).toString("latin1"), "X509 CRL").map(({ der }) => der);
+  const blocks = pemBlocks(decodePem(file), "X509 CRL").map(({ der }) => der);
   return new Set((blocks.length > 0 ? blocks : [file]).flatMap((der) => {
     const fields = membersOf(membersOf(parseDer(der))[0]);
     if (!fields.some((field) => hasTag(field, "UTCTIME") || hasTag(field, "GENERALIZEDTIME"))) {

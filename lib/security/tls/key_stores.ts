@@ -3,6 +3,7 @@
 import { Buffer } from "node:buffer";
 import { createPrivateKey, createPublicKey, type KeyObject } from "node:crypto";
 import jks from "jks-js";
+import { decodePem } from "../../base/text_decoding.ts";
 import { MIN_RSA_BITS } from "../../network/key_proof.ts";
 import { REISSUE_ADVICE } from "../../network/tls_support.ts";
 import { Certificate } from "./certificates.ts";
@@ -35,7 +36,8 @@ export function storeAsPem(file: Uint8Array, password: string | null): string {
         "keytool -importkeystore -srckeystore FILE.jceks -destkeystore FILE.p12 -deststoretype PKCS12",
     );
   }
-  if (bytes.includes("-----BEGIN ")) return bytes.toString();
+  const text = decodePem(bytes);
+  if (text.includes("-----BEGIN ")) return text;
   try {
     return pkcs12AsPem(bytes, password ?? "");
   } catch {

@@ -10,6 +10,7 @@ import { errorText, type LogFields, type Logger } from "../../base/observability
 import type { ListenerSecurity } from "../../config/listener_security.ts";
 import { hasFullTls, REISSUE_ADVICE } from "../../network/tls_support.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
+import { LARGE_FILE_MIB } from "../../volume/disk/input_file.ts";
 import type { CertificateStore } from "./certificate_watch.ts";
 import { Certificate, isStillTrusted, revokedIds, trustedPart, verifiedPath } from "./certificates.ts";
 import { certificatesIn, type Identity, identityIn, storeAsPem } from "./key_stores.ts";
@@ -139,6 +140,9 @@ export class ListenerTls {
     const listener = this.security.name;
     try {
       const files = await Promise.all(source.paths.map((path) => disk.readFile(path)));
+      if (files.some(({ length }) => length > LARGE_FILE_MIB * 2 ** 20)) {
+        throw new Error(`it is larger than the limit of ${LARGE_FILE_MIB} MiB`);
+      }
       const content = Buffer.concat(files);
       if (!source.applied?.equals(content)) {
         source.apply(files);

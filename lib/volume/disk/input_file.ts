@@ -4,10 +4,12 @@
  */
 
 import { Buffer } from "node:buffer";
-import { decodeText } from "../../base/text_decoding.ts";
 
-const MAX_INPUT_MIB = 16;
-const CHUNK_BYTES = 64 * 1024;
+/** For key stores, schemas and lists. */
+export const LARGE_FILE_MIB = 16;
+/** For settings and secrets. */
+const SMALL_FILE_MIB = 1;
+const CHUNK_BYTES = 1024 * 1024;
 
 /** The content of each pipe, by path. A pipe can be read only once, but a token file is read at each authentication. */
 const pipes = new Map<string, Promise<Uint8Array>>();
@@ -24,27 +26,35 @@ export function isDescriptor(path: string): boolean {
 }
 
 /** Returns all bytes of a file or pipe. @throws {Error} as `Deno.readFile` does, or if there are more than `maxMiB` */
-export function readInput(given: string, maxMiB = MAX_INPUT_MIB): Promise<Uint8Array> {
+export function readInput(given: string, maxMiB = LARGE_FILE_MIB): Promise<Uint8Array> {
   const path = inputPath(given);
-  if (!isDescriptor(path)) return readUpTo(path, maxMiB);
-  if (!pipes.has(path)) pipes.set(path, readUpTo(path, maxMiB));
+  if (!isDescriptor(path)) return joinedUpTo(inputChunks(path), maxMiB);
+  if (!pipes.has(path)) pipes.set(path, joinedUpTo(inputChunks(path), maxMiB));
   return pipes.get(path)!;
 }
 
-/** Like {@link readInput}, for text. @throws {Error} also as {@link decodeText} does */
-export async function readInputText(path: string, maxMiB?: number): Promise<string> {
-  return await decodeText(await readInput(path, maxMiB));
+/** Like {@link readInput}, for text. @throws {Error} also as `decodeText` does */
+export async function readInputText(path: string, maxMiB = SMALL_FILE_MIB): Promise<string> {
+  const bytes = await readInput(path, maxMiB);
+  const { decodeText } = await import("../../base/text_decoding.ts");
+  return decodeText(bytes);
 }
 
-/** Counts while it reads, since pipes and devices have no size. */
-async function readUpTo(path: string, maxMiB: number): Promise<Uint8Array> {
+/** Yields the bytes of a file, or of standard input for `-`, as they arrive. @throws the system error */
+export async function* inputChunks(path: string): AsyncGenerator<Uint8Array> {
   using file = path === "-" ? null : await Deno.open(path);
   const buffer = new Uint8Array(CHUNK_BYTES);
-  const chunks: Uint8Array[] = [];
-  for (let size = 0, count; (count = await (file ?? Deno.stdin).read(buffer)) !== null;) {
-    size += count;
-    if (size > maxMiB * 2 ** 20) throw new Error(`it is larger than the limit of ${maxMiB} MiB`);
-    chunks.push(buffer.slice(0, count));
+  for (let count; (count = await (file ?? Deno.stdin).read(buffer)) !== null;) yield buffer.slice(0, count);
+}
+
+/** Joins chunks. Counts while it reads, since pipes and devices have no size. @throws {RangeError} above `maxMiB` */
+export async function joinedUpTo(chunks: AsyncIterable<Uint8Array>, maxMiB: number): Promise<Uint8Array> {
+  const read: Uint8Array[] = [];
+  let size = 0;
+  for await (const chunk of chunks) {
+    size += chunk.length;
+    if (size > maxMiB * 2 ** 20) throw new RangeError(`it is larger than the limit of ${maxMiB} MiB`);
+    read.push(chunk);
   }
-  return new Uint8Array(Buffer.concat(chunks));
+  return new Uint8Array(Buffer.concat(read));
 }

@@ -90,8 +90,8 @@ for (
 }
 
 Deno.test("A misspelled property is reported with its line, and all wrong values at once", async () => {
-  assert.deepEqual((await fromFile("\nnum.partitons=2")).ignored, [
-    { setting: "num.partitons", source: "f.yaml:2", reason: "unknown setting, did you mean num.partitions?" },
+  assert.deepEqual(await problemsOf(fromFile("\nnum.partitons=2")), [
+    "f.yaml:2: num.partitons: unknown setting, did you mean num.partitions?",
   ]);
   const problems = await problemsOf(fromFile("num.partitions=0\nlog.roll.ms=x\n\nlog.dirs=/a,/a/b"));
   assert.deepEqual(problems.map((problem) => problem.split(" ")[0]), ["f.yaml:1:", "f.yaml:2:", "f.yaml:4:"]);
@@ -262,7 +262,7 @@ Deno.test("Unsupported limits, misspelled access or retention settings, and inef
   const names =
     "authoriser.class.name log.retention.hour log.retention.days cleanup.policy quota.producer.default listener.name.a.max.connections listener.security.protocol.maps";
   for (const name of names.split(" ")) {
-    assert.match((await problemsOf(fromFile(`${name}=1`))).join(), /cannot enforce/, name);
+    assert.match((await problemsOf(fromFile(`${name}=1`))).join(), /cannot enforce|did you mean/, name);
   }
   const sasl = { KAFKA_LISTENERS: "SASL_SSL://:1", KAFKA_SSL_KEYSTORE_LOCATION: "a" };
   const cases = [

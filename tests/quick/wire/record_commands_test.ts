@@ -32,7 +32,7 @@ Deno.test("Records round-trip through kaas produce and kaas consume as lines, cu
     "lines/0/0,k,1,3,a=1=2,b%\tlines/0/1,k,1,-1,a=1=2,b%\t",
   );
   await says(
-    "produce fields --yes -f >%T|%h|%k|%v\\r\\n",
+    "produce fields --raw --yes -f >%T|%h|%k|%v\\r\\n",
     ">5|x=1|a|b|c\r",
     "\n>6|||",
     Uint8Array.of(0xff, 10),
@@ -48,13 +48,13 @@ Deno.test("Records round-trip through kaas produce and kaas consume as lines, cu
     await says(`produce ${codec} --json --yes -z ${codec}`, json);
     assert.equal(await says(`consume ${codec} --json`), json.replaceAll("fields", codec));
   }
-  await says('produce quoted -f %h:"%v"\\n', "é=", Uint8Array.of(0xff), ':"a"\n:"b"');
+  await says('produce quoted --raw -f %h:"%v"\\n', "é=", Uint8Array.of(0xff), ':"a"\n:"b"');
   assert.equal(await says("consume quoted -f %v"), "ab");
   const { headers } = JSON.parse(await says("consume quoted -n 1 --json"));
   assert.deepEqual(headers, [{ key: "é", value: { base64: "/w==" } }]);
   const file = `${wire.folder}/input`;
   await Deno.writeTextFile(file, "\ufeffa\nb\n");
-  await says(`produce files ${file} -`, "c");
+  await says(`produce files --raw ${file} -`, "c");
   await says(`produce files --whole ${file}`);
   assert.equal(await says("consume files -f [%v]"), "[\ufeffa][b][c][\ufeffa\nb\n]");
   assert.equal(JSON.parse(await says("consume files -n 1 --json")).value, "\ufeffa");
@@ -112,9 +112,9 @@ Deno.test("kaas produce and kaas consume exit with 1 on a failure and 2 on a usa
   await wire.createTopic("short", { "segment.bytes": "1024" });
   await says("produce short", lines + lines);
   assert.equal(await says("consume short"), lines + lines);
-  await fails(1, /input, record 2: does not match.*\(1 record ack/, "produce small -f %k:%v", "a:b\nc\nd:e\n");
-  await fails(1, /record 1: "value" must be/, "produce small --json", '{"name":1}');
-  await fails(1, /record 1: not UTF-8/, "produce small --json", '{"value":"', Uint8Array.of(0xe9), '"}');
+  await fails(1, /input, line 2: does not match.*\(1 record ack/, "produce small -f %k:%v", "a:b\nc\nd:e\n");
+  await fails(1, /line 1: "value" must be/, "produce small --json", '{"name":1}');
+  await fails(1, /line 1: not UTF-8/, "produce small --json", '{"value":"', Uint8Array.of(0xe9), '"}');
   await fails(1, /has no partition 7/, "produce small -p 7", "a");
   await fails(1, /cannot read missing/, "produce small missing");
   await fails(1, /there is no topic none/, "consume none");

@@ -48,7 +48,7 @@ Deno.test("kaas schemas manages schemas, with which kaas produce and consume con
   await kaas("produce orders --schema orders-value:1 --key-schema orders-key -k 7", value).output();
   assert.match(
     (await kaas("produce orders --schema orders-value", value).ended).err,
-    /record 1: .*Order\.id: expected string/,
+    /line 1: .*Order\.id: expected string/,
   );
   assert.match((await kaas("produce orders --schema orders-key", "1.5").ended).err, /integer/);
   assert.equal(await kaas("consume orders -f %k=%v").output(), `7=${value}`);

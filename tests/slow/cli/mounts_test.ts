@@ -43,7 +43,7 @@ Deno.test("A machine that has never served the volume knows its mount point from
     requireMounted({
       environment: {},
       deviceOf: (path) => Deno.stat(path).then(({ dev }) => dev, () => null),
-      readTextFile: () => Promise.resolve(table),
+      mountTable: table,
     }, BrokerConfig.of({ "log.dir": `${base}/${folder}` }));
   const line = `nas:/export ${base}/my\\040volume nfs4 defaults 0 0`;
   await assert.rejects(check("my volume/kaas", `# volumes\n${line}\n`), /is not mounted/);

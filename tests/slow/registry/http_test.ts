@@ -202,3 +202,18 @@ Deno.test("In a container, the registry is off or loopback-only if the public li
   assert.equal(await urlWith(), "");
   assert.match(await urlWith(`--listen=SASL_PLAINTEXT=127.0.0.1:${freePort()}`), /127\.0\.0\.1/);
 });
+
+Deno.test("registry.anonymous.enable admits requests without credentials, with the host check and ACLs", async () => {
+  const settings = {
+    "registry.anonymous.enable": "true",
+    "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "listener.security.protocol.map": "OPEN:PLAINTEXT,SECURED:SASL_PLAINTEXT",
+  };
+  const flags = ["OPEN", "SECURED"].map((name) => `--listen=${name}=127.0.0.1:${freePort()}`);
+  await using broker = await startServed({ settings, flags });
+  const { registryUrl: url } = broker;
+  await Rest.at(url).is("GET /subjects", []);
+  await Rest.at(url).refuses(40301, "POST /subjects/a/versions", submitted('"int"'));
+  await Rest.at(url, { authorization: `Basic ${btoa("ann:guess")}` }).refuses(401, "GET /subjects");
+  assert.equal(await statusWithHost(await connect(url), "evil.example"), 403);
+});

@@ -52,8 +52,9 @@ export class OtlpSender {
     const body = await new Response(compresses ? data.stream().pipeThrough(new CompressionStream("gzip")) : data)
       .bytes();
     if (this.#client === null) {
+      const { decodePem } = await import("../../text_decoding.ts");
       const paths = [tls.ca, tls.certificate, tls.key];
-      const [ca, cert, key] = await Promise.all(paths.map((path) => path && Deno.readTextFile(path)));
+      const [ca, cert, key] = await Promise.all(paths.map((path) => path && Deno.readFile(path).then(decodePem)));
       this.#closing.signal.throwIfAborted();
       this.#client ??= Deno.createHttpClient({ caCerts: ca ? [ca] : [], cert, key });
     }

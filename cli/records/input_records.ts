@@ -1,0 +1,127 @@
+/** Cuts the input of `kaas produce` into records. */
+
+import { Buffer } from "node:buffer";
+import { CommandFailure } from "../../lib/base/command_errors.ts";
+import { utf8Chunks } from "../../lib/base/text_decoding.ts";
+import { sizeText } from "../../lib/base/text_table.ts";
+import type { NewRecord } from "../../lib/network/client/record_writer.ts";
+import type { Input } from "../streams.ts";
+import type { InputLayout } from "./format.ts";
+
+/** How input that is text is read. */
+export interface TextRules {
+  readonly keepsCrlf: boolean;
+  readonly keepsBlankLines: boolean;
+  /** How to send bytes that are not text. */
+  readonly advice: string;
+}
+
+/** How input becomes records. */
+export interface Reading {
+  readonly topic: string;
+  readonly layout: InputLayout;
+  /** Null for exact bytes. */
+  readonly text: TextRules | null;
+}
+
+export const BLANK = "without text";
+/** The default of `socket.request.max.bytes`. */
+const MAX_RECORD_BYTES = 100 * 1024 * 1024;
+
+/**
+ * Yields records as they arrive, with their size in the input.
+ * @param skipped counts the pieces that are left out, by reason
+ * @throws {CommandFailure} after the last good record
+ */
+export async function* readRecords(
+  input: Input,
+  { topic, layout, text }: Reading,
+  skipped = new Map<string, number>(),
+): AsyncGenerator<{ records: NewRecord[]; bytes: number }> {
+  const { terminator, whySkipped, parse } = layout;
+  const unit = terminator?.filter((byte) => byte === 0x0a).length === 1 ? "line" : "record";
+  const skipsBlanks = text?.keepsBlankLines === false;
+  let count = 0;
+  const failure = (problem: string) => new CommandFailure(`${input.name}, ${unit} ${count + 1}: ${problem}`);
+  try {
+    for await (const pieces of split(text ? { ...input, chunks: textOf(input, text) } : input, terminator)) {
+      const bytes = pieces.reduce((sum, { length }) => sum + length + (terminator?.length ?? 0), 0);
+      const records: NewRecord[] = [];
+      let problem: string | null = null;
+      try {
+        for (const piece of pieces) {
+          const why = skipsBlanks && isBlank(piece) ? BLANK : whySkipped?.(piece, topic) ?? null;
+          if (why === null) records.push(parse(piece));
+          else skipped.set(why, (skipped.get(why) ?? 0) + 1);
+          count++;
+        }
+      } catch (error) {
+        if (!(error instanceof SyntaxError)) throw error;
+        problem = error.message;
+      }
+      yield { records, bytes };
+      if (problem !== null) throw failure(problem);
+    }
+  } catch (error) {
+    throw error instanceof SyntaxError
+      ? failure(`${error.message}; save it in that encoding, or ${text?.advice}`)
+      : error;
+  }
+}
+
+/** Returns whether {@link readRecords} is known to accept a file, which takes only a look at its bytes. */
+export async function isPlainlyValid(file: Input, { layout, text }: Reading): Promise<boolean> {
+  if (!layout.takesAnything || text === null) return layout.takesAnything === true;
+  try {
+    for await (const _ of utf8Chunks(file.chunks));
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+async function* textOf({ chunks }: Input, { keepsCrlf }: TextRules): AsyncGenerator<Uint8Array> {
+  for await (const chunk of utf8Chunks(chunks)) {
+    const isDone = keepsCrlf || !chunk.includes(0x0d);
+    yield isDone ? chunk : Buffer.from(chunk.toString("latin1").replaceAll("\r\n", "\n"), "latin1");
+  }
+}
+
+function isBlank(bytes: Buffer): boolean {
+  for (let at = 0; at < bytes.length; at++) {
+    if (bytes[at] > 0x20 || !/\s/.test(String.fromCharCode(bytes[at]))) return false;
+  }
+  return true;
+}
+
+/** Cuts the input at each terminator. The last piece needs none. */
+async function* split({ name, chunks }: Input, terminator: Uint8Array | null): AsyncGenerator<Buffer[]> {
+  let held: Uint8Array[] = [];
+  let heldBytes = 0;
+  for await (const chunk of chunks) {
+    held.push(chunk);
+    heldBytes += chunk.length;
+    if (heldBytes > MAX_RECORD_BYTES) {
+      throw new CommandFailure(`${name}: a record is larger than ${sizeText(MAX_RECORD_BYTES)}`);
+    }
+    if (terminator === null || !chunk.includes(terminator.at(-1)!)) continue;
+    const bytes = Buffer.concat(held);
+    const pieces: Buffer[] = [];
+    let start = 0;
+    for (let end; (end = bytes.indexOf(terminator, start)) >= 0; start = end + terminator.length) {
+      pieces.push(bytes.subarray(start, end));
+    }
+    held = [bytes.subarray(start)];
+    heldBytes = bytes.length - start;
+    yield pieces;
+  }
+  if (terminator === null) yield [Buffer.concat(held)];
+  else if (heldBytes > 0) yield [withoutClosing(Buffer.concat(held), terminator)];
+}
+
+/** Strips the terminator from a last line that lacks only the newline: the `;` if the format ends in `;\n`. */
+function withoutClosing(line: Buffer, terminator: Uint8Array): Buffer {
+  const closing = Buffer.from(`${Buffer.from(terminator)}`.replace(/\r?\n$/, ""));
+  const end = line.length - closing.length;
+  return end >= 0 && line.subarray(end).equals(closing) ? line.subarray(0, end) : line;
+}
