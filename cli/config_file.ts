@@ -4,11 +4,11 @@
  * source text, so that numbers do not lose precision.
  */
 
-import { isAlias, isMap, isScalar, isSeq, LineCounter, type Node, parseDocument } from "yaml";
+import { isAlias, isMap, isScalar, isSeq, Lexer, LineCounter, type Node, parseDocument, Parser } from "yaml";
 import { MAX_SETTINGS } from "../lib/config/settings.ts";
 
 const MAX_ALIASES = 100;
-const MAX_DEPTH = 16;
+const MAX_DEPTH = 64;
 const MAX_ERRORS = 10;
 
 /** A setting as given in one source. `where` names the source in messages. */
@@ -28,6 +28,8 @@ export interface GivenSettings {
 
 /** Parses the text of a settings file. `path` is used only in messages. Never throws. */
 export function readConfigFile(path: string, text: string): GivenSettings {
+  const problem = depthProblem(text);
+  if (problem !== null) return { settings: [], problems: [`${path}: ${problem}`] };
   const lines = new LineCounter();
   // The parser's search for repeated keys takes quadratic time, and a setting that is given twice is refused later.
   const document = parseDocument(text, { lineCounter: lines, prettyErrors: false, merge: true, uniqueKeys: false });
@@ -88,6 +90,17 @@ export function readConfigFile(path: string, text: string): GivenSettings {
     problems.push(`${at(root.range?.[0])}: expected settings as NAME: VALUE, one per line`);
   }
   return { settings, problems };
+}
+
+/** Checks the nesting of YAML, and stops at the limit. A whole parse of deep text would take gigabytes first. */
+export function depthProblem(text: string): string | null {
+  const parser = new Parser();
+  for (const lexeme of new Lexer().lex(text)) {
+    for (const _ of parser.next(lexeme));
+    // The stack also holds the document, and the innermost value.
+    if (parser.stack.length > MAX_DEPTH + 2) return `nested more than ${MAX_DEPTH} deep`;
+  }
+  return null;
 }
 
 /** Returns the source text of a scalar; `null` for other nodes and for a missing value. */

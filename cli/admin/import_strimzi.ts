@@ -14,11 +14,16 @@ export function importStrimziCommand({ terminal, readTextFile }: CommandContext)
     .option("--cluster <NAME>", "name of the kaas cluster", "kaas")
     .action(async (file, { cluster }) => {
       const { parseAllDocuments, stringify } = await import("yaml");
+      const { depthProblem } = await import("../config_file.ts");
       const { convertStrimzi } = await import("../../lib/kubernetes/operator/strimzi.ts");
       try {
         // Kubernetes reads YAML 1.1, in which `no` is a boolean. Settings have up to 64 bits.
         const format = { version: "1.1", intAsBigInt: true } as const;
-        const documents = parseAllDocuments(await readTextFile(file, MAX_FILE_MIB), format).map((document) => {
+        const text = await readTextFile(file, MAX_FILE_MIB);
+        const problem = depthProblem(text);
+        if (problem !== null) throw new Error(problem);
+        // The search for repeated keys takes quadratic time. As with kubectl, the last one counts.
+        const documents = parseAllDocuments(text, { ...format, uniqueKeys: false }).map((document) => {
           if (document.errors.length > 0) throw document.errors[0];
           return document.toJS();
         });

@@ -30,8 +30,8 @@ export function convertStrimzi(
 ): KubeObject[] {
   const resources: KubeObject[] = [];
   for (const item of documents.flatMap((document) => list.safeParse(document).data?.items ?? document ?? [])) {
-    const { data, error } = exported.safeParse(item);
-    if (data === undefined) throw new Error(`not a Kubernetes resource: ${z.prettifyError(error)}`);
+    const { data } = exported.safeParse(item);
+    if (data === undefined) throw new Error("not a Kubernetes resource; expected what kubectl get -o yaml prints");
     const { kind, spec, metadata: { name, labels, annotations } } = data;
     const reason = reasonToSkip(data);
     if (reason !== null) {

@@ -5,6 +5,7 @@ import { Buffer } from "node:buffer";
 import { connectionOf } from "../../../cli/admin/cluster_options.ts";
 import { readPassword } from "../../../cli/admin/login.ts";
 import type { CommandContext } from "../../../cli/command_context.ts";
+import { propertiesSettings } from "../../../cli/kafka/kafka_settings.ts";
 import { gatherSettings } from "../../../cli/start_options.ts";
 import { storeAsPem } from "../../../lib/security/tls/key_stores.ts";
 import { readInputText } from "../../../lib/volume/disk/input_file.ts";
@@ -46,7 +47,8 @@ Deno.test("A file that does not decode, or is too large or deep, is refused with
     [Buffer.from("num.partitions=1\nssl.key.password=käse", "latin1"), /file: line 2 is not UTF-8/],
     [Buffer.from("num.partitions=1", "utf16le"), /file: line 1 is not UTF-8/],
     ["#".repeat(2 ** 20 + 1), /larger than the limit of 1 MiB/],
-    ["a: &a {b: *a}", /file:1: nested more than 16 deep/],
+    [`a: ${"[".repeat(20_000)}${"]".repeat(20_000)}`, /file: nested more than 64 deep/],
+    ["a: &a {b: *a}", /file:1: nested more than 64 deep/],
     [["a0: &a0 1", ...aliases].join("\n"), /aliases are used more than 100 times/],
     [Array.from({ length: 2001 }, (_, at) => `a${at}=1`).join("\n"), /more than 2000 entries/],
     ["num.partitions: 1\nnum.partitions: 2", /file:2: num.partitions is already set/],
@@ -65,6 +67,13 @@ Deno.test("A near miss in a properties file stops the start, and other names do 
   for (const [text, problem] of Object.entries(problems)) await assert.rejects(settingsIn(text), problem);
   const { ignored } = await settingsIn("num.io.thread=8\nzookeeper.connect=z\nconfluent.balancer.enable=true");
   assert.equal(ignored.length, 3);
+});
+
+Deno.test("No setting of Kafka counts as a near miss", async () => {
+  const rows = await Deno.readTextFile(new URL("../../golden/kafka_settings.tsv", import.meta.url));
+  const names = new Set(rows.split("\n").filter((row) => row.startsWith("broker\t")).map((row) => row.split("\t")[1]));
+  assert.ok(names.size > 200);
+  for (const name of names) assert.deepEqual(propertiesSettings("f", `${name}=1`).problems, []);
 });
 
 Deno.test("A client's file or variable never falls back to localhost by mistake", async () => {

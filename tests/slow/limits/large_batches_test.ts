@@ -12,7 +12,7 @@ import { ZERO_UUID } from "../../../lib/protocol/schema.ts";
 import { fetchOf } from "../../support/brokers/wire_broker.ts";
 import { createTopic } from "../../support/clients/create_topic.ts";
 import { RawClient } from "../../support/clients/raw_client.ts";
-import { startBroker } from "../../support/processes/broker_process.ts";
+import { startBroker, until } from "../../support/processes/broker_process.ts";
 
 const UNPACKED_BYTES = 100 * 1024 * 1024;
 const timestamp = Date.now();
@@ -85,6 +85,28 @@ Deno.test("The broker serves other clients while it decompresses a large batch",
       assert.equal((await work).errorCode, ErrorCode.NONE, what);
       assert.ok(answers >= 50, `${what}: ${answers} answers`);
     }
+  } finally {
+    client.close();
+    await broker.stop();
+  }
+});
+
+Deno.test("An uncompressed batch above the bound is refused, and the log names the bound", async () => {
+  const limit = "524288000";
+  const broker = await startBroker({
+    settings: { "message.max.bytes": limit, "socket.request.max.bytes": limit },
+  });
+  const client = await RawClient.connect(broker.port);
+  try {
+    await createTopic(client, "large", 1);
+    const records = buildBatch({ timestamp, records: [{ value: new Uint8Array(129 * 1024 * 1024) }] });
+    const { responses } = await client.call(produceRequest, produceResponse, 9, {
+      acks: -1,
+      timeoutMs: 30_000,
+      topicData: [{ name: "large", topicId: ZERO_UUID, partitionData: [{ index: 0, records }] }],
+    });
+    assert.equal(responses[0].partitionResponses[0].errorCode, ErrorCode.MESSAGE_TOO_LARGE);
+    await until(() => /has reached a limit.*the bound on batches/.test(broker.logs()), "the line in the log");
   } finally {
     client.close();
     await broker.stop();
