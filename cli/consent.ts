@@ -1,6 +1,7 @@
 /** The one place where a command asks before it does what cannot be undone. */
 
 import { CommandFailure } from "../lib/base/command_errors.ts";
+import { printable } from "../lib/base/text_table.ts";
 import type { CommandContext } from "./command_context.ts";
 
 /**
@@ -15,7 +16,7 @@ export function requireConsent(
   doomed: readonly string[] = [],
 ): void {
   if (yes) return;
-  for (const line of doomed) terminal.err(`${line}\n`);
+  for (const line of doomed) terminal.err(`${printable(line)}\n`);
   const answer = confirm(question);
   if (answer) return;
   if (answer === false) throw new CommandFailure("nothing was changed");

@@ -3,16 +3,23 @@
  * appears in files or results.
  */
 
+import { type Progress } from "../lib/admin/operations/changes/plan.ts";
 import { type Clock, systemClock } from "../lib/base/clock.ts";
 import { CLEAR_LINE, type Terminal } from "./terminal.ts";
 
 const BAR_CELLS = 30;
 const REDRAW_MS = 100;
 
-/** Runs work of unknown length, and shows what it reports. */
-export function withProgress<T>(terminal: Terminal, run: (report: (text: string) => void) => Promise<T>): Promise<T> {
-  const bar = new ProgressBar(terminal, systemClock, Infinity);
-  return run((text) => bar.advance(0, text)).finally(() => bar.end());
+/** Runs work, and shows what it reports. */
+export function withProgress<T>(terminal: Terminal, run: (report: Progress) => Promise<T>): Promise<T> {
+  const text = new ProgressBar(terminal, systemClock, Infinity);
+  const bar = new ProgressBar(terminal, systemClock, 1);
+  let shown = 0;
+  return run((label, fraction) => {
+    if (fraction === undefined) return text.advance(0, label);
+    bar.advance(fraction - shown, label);
+    shown = fraction;
+  }).finally(() => [text, bar].forEach((one) => one.end()));
 }
 
 export class ProgressBar {

@@ -2,15 +2,7 @@
 
 import { Command, Option } from "@commander-js/extra-typings";
 import type { CommandContext } from "../command_context.ts";
-import {
-  collect,
-  integerFrom,
-  printResult,
-  secondsFrom,
-  withCluster,
-  withClusterOptions,
-  withConnectionOptions,
-} from "./cluster_options.ts";
+import { collect, integerFrom, secondsFrom, withClusterOptions, withConnectionOptions } from "./cluster_options.ts";
 
 const DATA_HELP = "work on this data folder instead of asking a broker (environment: KAAS_DATA)";
 
@@ -99,9 +91,8 @@ export function forgetCommand(context: CommandContext) {
   )
     .argument("<ID>", "node id of a broker that is stopped or down", integerFrom(0, 2 ** 31 - 1))
     .action(async (nodeId, options) => {
-      const { forgetBroker } = await import("../../lib/admin/operations/served_cluster.ts");
-      await withCluster(context, options, (client) => forgetBroker(client, nodeId));
-      printResult(context, options, { nodeId }, () => `broker ${nodeId} is forgotten\n`);
+      const { forget } = await import("./actions/drain_action.ts");
+      await forget(context, nodeId, options);
     });
 }
 

@@ -2,9 +2,9 @@
 
 import { sep } from "node:path";
 import { importFolders } from "../../lib/admin/import_kafka/from_folders/import_folders.ts";
+import { liftedRetentionLines } from "../../lib/admin/operations/restore_text.ts";
 import { systemClock, systemRandom } from "../../lib/base/clock.ts";
 import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
-import { liftedRetentionLines } from "../admin/actions/retention_text.ts";
 import { withState } from "../admin/volume_state.ts";
 import type { CommandContext } from "../command_context.ts";
 import { ProgressBar } from "../progress_bar.ts";

@@ -36,6 +36,11 @@ export function table(titles: readonly string[], rows: readonly (readonly (strin
   return textTable(columns, rows.map((row) => row.map((cell) => cell === null ? "-" : String(cell))));
 }
 
+/** Like {@link table}, as lines. */
+export function tableLines(...content: Parameters<typeof table>): string[] {
+  return table(...content).trimEnd().split("\n");
+}
+
 /** Formats a size: `512 B`, `1.5 KiB`, `20 MiB`. */
 export function sizeText(bytes: number): string {
   const units = ["B", "KiB", "MiB", "GiB", "TiB"];

@@ -12,6 +12,9 @@ import { brokerSetting, type BrokerSettingName, explainUnknownBrokerSetting } fr
 import { isProtective, missingFeatureOf } from "../config/unused_settings.ts";
 import type { AlteredLayer } from "./broker_config_store.ts";
 
+/** On a single broker, these would have an effect only by chance. */
+const OF_CONTROLLER = /^(snapshot\.|backup\..*(interval|retention)\.ms$|delete\.topic\.retention\.ms$)/;
+
 /** Returns a layer's values after the alteration, or a refusal. */
 export function alterBroker(
   config: BrokerConfig,
@@ -66,7 +69,11 @@ function alterable(name: string, layer: AlteredLayer): Setting | Refusal {
   }
   switch (setting.update) {
     case "cluster-wide":
-      return setting;
+      if (layer !== "dynamic-broker" || !OF_CONTROLLER.test(name)) return setting;
+      return refuse(
+        ErrorCode.INVALID_REQUEST,
+        `${name} is used by whichever broker is controller; set it for all brokers`,
+      );
     case "per-broker":
       if (layer === "dynamic-broker") return setting;
       return refuse(ErrorCode.INVALID_REQUEST, `${name} can only be altered per broker, not cluster-wide`);

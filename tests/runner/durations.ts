@@ -58,7 +58,8 @@ export const CI_FILES: Readonly<Record<string, number>> = {
 
   // Each other feature, from end to end.
   "tests/clients/backup/drill_test.ts": 109,
-  "tests/clients/console/schemas_test.ts": 36,
+  "tests/clients/console/true_answers_test.ts": 45,
+  "tests/slow/cli/both_ways_test.ts": 30,
   "tests/clients/coordinator/share_groups_test.ts": 32,
   "tests/clients/metrics/prometheus_test.ts": 35,
   "tests/clients/packaging/compose_test.ts": 16,

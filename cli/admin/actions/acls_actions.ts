@@ -1,28 +1,31 @@
 /** The actions of `kaas acls`. */
 
-import { type AclSource, servedAcls, storedAcls } from "../../../lib/admin/operations/acls.ts";
-import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
-import { counted } from "../../../lib/base/counted.ts";
-import { parseAddress, parseRange } from "../../../lib/base/ip_address.ts";
-import { table } from "../../../lib/base/text_table.ts";
+import { accessChecker, aclLines, principalOf, servedAcls, storedAcls } from "../../../lib/admin/operations/acls.ts";
+import {
+  type AclTarget,
+  effectiveAcls,
+  planAclCreation,
+  planAclRemoval,
+} from "../../../lib/admin/operations/changes/acls.ts";
+import { type Plan } from "../../../lib/admin/operations/changes/plan.ts";
+import { UsageError } from "../../../lib/base/command_errors.ts";
+import { parseAddress } from "../../../lib/base/ip_address.ts";
 import {
   type Acl,
   type AclFilter,
   type AclOperation,
-  aclProblem,
   CLUSTER,
-  EVERY_USER,
   matchesAclFilter,
   operationCodes,
   parseCodeName,
   WILDCARD,
 } from "../../../lib/security/authorization/acl.ts";
 import { AclStore } from "../../../lib/security/authorization/acl_store.ts";
-import { AclTable } from "../../../lib/security/authorization/acl_table.ts";
 import type { CommandContext } from "../../command_context.ts";
-import { requireConsent } from "../../consent.ts";
 import { type ExitCode, exitCode } from "../../exit.ts";
+import { callerOf } from "../caller.ts";
 import { type ConnectedOptions, printResult, withCluster } from "../cluster_options.ts";
+import { linesText, outcomeOf, printOutcome } from "../perform.ts";
 import { withVolumeState } from "../volume_state.ts";
 
 interface AclOptions extends ConnectedOptions {
@@ -44,42 +47,23 @@ interface AclOptions extends ConnectedOptions {
 export async function add(context: CommandContext, user: string, permission: Acl["permission"], options: AclOptions) {
   const { host = WILDCARD } = options;
   const acls = actsOf(options).map((act): Acl => ({ principal: principalOf(user), host, ...act, permission }));
-  const problems = acls.flatMap((acl) => aclProblem(acl) ?? []);
-  if (host !== WILDCARD && parseRange(host) === null) {
-    throw new UsageError(["--host: expected an IP address or a CIDR range"]);
-  }
-  if (acls.some(({ name }) => name.includes(WILDCARD) && (name !== WILDCARD || options.prefix))) {
-    problems.push("* is a wildcard only on its own; to match names by prefix, give the prefix and --prefix");
-  }
-  if (problems.length > 0) throw new UsageError([...new Set(problems)]);
-  await withAcls(context, options, (source) => source.create(acls));
-  printResult(context, options, acls, aclTable);
+  await performOnAcls(context, options, planAclCreation, { acls: effectiveAcls(acls) });
 }
 
 export async function list(context: CommandContext, user: string | undefined, options: AclOptions) {
   const filters = filtersOf(options, { principal: user && principalOf(user), patternType: "match" });
-  const all = await withAcls(context, options, (source) => source.list());
-  printResult(context, options, all.filter((acl) => filters.some((filter) => matchesAclFilter(filter, acl))), aclTable);
+  const all = await withAcls(context, options, ({ source }) => source.list());
+  printResult(
+    context,
+    options,
+    all.filter((acl) => filters.some((filter) => matchesAclFilter(filter, acl))),
+    (acls) => linesText(aclLines(acls)),
+  );
 }
 
 export async function remove(context: CommandContext, user: string, options: AclOptions) {
   const filters = filtersOf(options, { principal: principalOf(user), permission: options.deny ? "Deny" : "Allow" });
-  const removed = await withAcls(context, options, async (source) => {
-    const isWildcard = ({ principal, name = WILDCARD }: AclFilter) => principal === EVERY_USER || name === WILDCARD;
-    if (options.yes || !filters.some(isWildcard)) return await source.remove(filters);
-    const doomed = (await source.list()).filter((acl) => filters.some((filter) => matchesAclFilter(filter, acl)));
-    if (doomed.length === 0) return [];
-    requireConsent(
-      context,
-      options,
-      `Remove ${counted(doomed.length, "ACL")}?`,
-      aclTable(doomed).trimEnd().split("\n"),
-    );
-    // Only what was listed goes, even if ACLs were added meanwhile.
-    return await source.remove(doomed);
-  });
-  if (removed.length === 0) throw new CommandFailure("no ACL matches; see kaas acls list");
-  printResult(context, options, removed, (acls) => `removed ${counted(acls.length, "ACL")}\n${aclTable(acls)}`);
+  await performOnAcls(context, options, planAclRemoval, { filters });
 }
 
 export async function test(context: CommandContext, user: string, options: AclOptions): Promise<ExitCode> {
@@ -88,18 +72,12 @@ export async function test(context: CommandContext, user: string, options: AclOp
   if (options.host !== undefined && parseAddress(options.host) === null) {
     throw new UsageError(["--host: expected an IP address"]);
   }
-  const [acls, policy] = await withAcls(
-    context,
-    options,
-    async (source) => [await source.list(), await source.policy()] as const,
-  );
+  const { rules, notes } = await withAcls(context, options, ({ source }) => accessChecker(source));
   const note = (text: string) => context.terminal.err(`note: ${text}\n`);
-  if (policy === null) note("the brokers' super.users and allow.everyone.if.no.acl.found are not known here");
-  if (policy?.isTrial) note("the brokers are in trial mode, and allow what the ACLs deny");
-  if (!options.host && acls.some(({ host }) => host !== WILDCARD)) {
+  notes.forEach(note);
+  if (!options.host && rules.acls.some(({ host }) => host !== WILDCARD)) {
     note("ACLs for specific hosts were ignored; add --host to include them");
   }
-  const rules = new AclTable(acls, policy ?? { superUsers: [], allowsWithoutAcl: false });
   const verdicts = acts.map(({ operation, type, name }) => ({
     operation,
     type,
@@ -118,14 +96,28 @@ export async function test(context: CommandContext, user: string, options: AclOp
   return verdicts.every(({ isAllowed }) => isAllowed) ? exitCode.ok : exitCode.failure;
 }
 
-function withAcls<T>(context: CommandContext, options: AclOptions, run: (source: AclSource) => Promise<T>): Promise<T> {
+function withAcls<T>(context: CommandContext, options: AclOptions, run: (target: AclTarget) => Promise<T>): Promise<T> {
   return options.data === undefined
-    ? withCluster(context, options, (client) => run(servedAcls(client)))
-    : withVolumeState(context, options.data, async (state) => run(storedAcls(await AclStore.load(state))));
+    ? withCluster(
+      context,
+      options,
+      (client, settings) => run({ source: servedAcls(client), caller: callerOf(client, settings) }),
+    )
+    : withVolumeState(
+      context,
+      options.data,
+      async (state) => run({ source: storedAcls(await AclStore.load(state)), caller: null }),
+    );
 }
 
-function principalOf(user: string): string {
-  return user.startsWith("User:") ? user : `User:${user}`;
+async function performOnAcls<Params>(
+  context: CommandContext,
+  options: AclOptions,
+  plan: (target: AclTarget, params: Params) => Promise<Plan>,
+  params: NoInfer<Params>,
+): Promise<void> {
+  const run = (target: AclTarget) => outcomeOf(context, options, (one) => plan(target, one), params);
+  printOutcome(context, options, await withAcls(context, options, run));
 }
 
 function resourcesOf(options: AclOptions): Pick<Acl, "type" | "name" | "patternType">[] {
@@ -163,11 +155,4 @@ function filtersOf(options: AclOptions, common: AclFilter): AclFilter[] {
   return orAny(resourcesOf(options)).flatMap((resource) =>
     operations.map((one) => ({ ...base, ...resource, ...one, ...common }))
   );
-}
-
-export function aclTable(acls: readonly Acl[]): string {
-  const rows = acls.map((
-    acl,
-  ) => [acl.principal, acl.permission, acl.type, acl.patternType, acl.name, acl.operation, acl.host]);
-  return table(["PRINCIPAL", "PERMISSION", "RESOURCE", "PATTERN", "NAME", "OPERATION", "HOST"], rows.sort());
 }

@@ -1,6 +1,11 @@
 /** Implements `kaas backup`. */
 
-import { runBackup, unreadableRecords, verifyServedBackup } from "../../../lib/admin/operations/backup.ts";
+import {
+  planBackup,
+  planVerification,
+  storeFailures,
+  verificationOutcome,
+} from "../../../lib/admin/operations/changes/backup.ts";
 import { backupHealth } from "../../../lib/admin/operations/health.ts";
 import { deleteRepository, findBackups, needsOf } from "../../../lib/backup/catalog.ts";
 import { SharedProgress } from "../../../lib/backup/repository/progress.ts";
@@ -11,27 +16,16 @@ import {
   REQUESTS_AT_ONCE,
   summarySchema,
 } from "../../../lib/backup/repository/repository.ts";
-import type { RestoreReport } from "../../../lib/backup/restore.ts";
 import { limitStoreGarbage, type StoreAccess, type Stores, StoreWork } from "../../../lib/backup/store_work.ts";
-import {
-  listOf,
-  omissionLines,
-  SAMPLE_BYTES,
-  unreadLines,
-  type VerifiedStore,
-  verifiedStore,
-} from "../../../lib/backup/verdict.ts";
+import { listOf, SAMPLE_BYTES, verifiedStore } from "../../../lib/backup/verdict.ts";
 import { ACCEPT_DATA_LOSS } from "../../../lib/base/advice.ts";
 import { mapLimited } from "../../../lib/base/async/map_limited.ts";
 import { keepAlive, repeat, systemClock, systemRandom } from "../../../lib/base/clock.ts";
 import { CommandFailure } from "../../../lib/base/command_errors.ts";
-import { counted } from "../../../lib/base/counted.ts";
 import { KafkaError } from "../../../lib/base/errors.ts";
 import { errorText } from "../../../lib/base/observability/logger.ts";
 import { sizeText, table, timeText } from "../../../lib/base/text_table.ts";
-import type { Progress } from "../../../lib/broker/backup/snapshots/jobs.ts";
 import { commandSizes } from "../../../lib/config/memory_plan.ts";
-import { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
 import { ignoreLost } from "../../../lib/storage/remote/object_store.ts";
 import { DiskError } from "../../../lib/volume/disk/disk.ts";
 import { DamagedFileError } from "../../../lib/volume/disk/json_file.ts";
@@ -39,30 +33,21 @@ import { memoryLimit } from "../../../lib/volume/disk/machine.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { requireConsent } from "../../consent.ts";
-import { ProgressBar, withProgress } from "../../progress_bar.ts";
+import { ProgressBar } from "../../progress_bar.ts";
 import { type ConnectedOptions, printResult, withCluster } from "../cluster_options.ts";
-import { liftedRetentionLines, limitsText } from "./retention_text.ts";
+import { perform, printOutcome } from "../perform.ts";
 
 const DEFAULT_REQUEST_TIMEOUT_S = 30;
 
 type Options = ConnectedOptions & { readonly backup?: string | undefined };
 
-export async function run(
-  context: CommandContext,
-  options: Options & { readonly acceptDataLoss?: true },
-): Promise<void> {
-  const report = await withJob(context, options, (client, show) => runBackup(client, options.acceptDataLoss, show));
-  printResult(context, options, report, ({ id, bytes, uploadedBytes, problems }) => {
-    const sizes = `${sizeText(bytes)} of records, ${sizeText(uploadedBytes)} uploaded`;
-    if (problems.length === 0) return `backup ${id} is up to date: ${sizes}\n`;
-    return [`backup ${id} was made, but not every record can be read back:`, ...listOf(problems), ""].join("\n");
-  });
-  if (report.problems.length > 0) throw new CommandFailure("the backup is incomplete");
+export function run(context: CommandContext, options: Options & { readonly acceptDataLoss?: true }): Promise<void> {
+  return perform(context, options, planBackup, { acceptsLosses: options.acceptDataLoss === true });
 }
 
 export async function status(context: CommandContext, from: string | undefined, options: Options): Promise<void> {
   if (from !== undefined) return await storeStatus(context, from, options);
-  const found = await withCluster(context, options, (client) => backupHealth(client, { assesses: true }));
+  const found = await withCluster(context, options, backupHealth);
   const { url, intervalMs, ageMs, problems, neededUrls } = found;
   const verdict = url === null
     ? "The brokers make no backups: backup.url is not set or is none, or this cluster was restored with --drill."
@@ -99,18 +84,8 @@ async function storeStatus(context: CommandContext, from: string, options: Optio
     return { ...verifiedStore(assessed), cluster: ownerState(assessed.owner.heartbeat, Date.now()), backups };
   });
   const { verdict, url, cluster, backups } = found;
-  printResult(
-    context,
-    options,
-    found,
-    () => [...verdict, `${url}: ${cluster.text}`, "", backupTable(backups)].join("\n"),
-  );
-  requireIntact(found);
-}
-
-function requireIntact({ isComplete, losses }: VerifiedStore): void {
-  if (losses.length > 0) throw new CommandFailure(`the object store has lost ${counted(losses.length, "object")}`);
-  if (!isComplete) throw new CommandFailure("not every record can be read back");
+  const lines = [...verdict, `${url}: ${cluster.text}`, "", ...backupTable(backups).trimEnd().split("\n")];
+  printOutcome(context, options, { result: found, lines, failures: storeFailures(found) });
 }
 
 function backupTable(backups: readonly BackupSummary[]): string {
@@ -121,21 +96,12 @@ function backupTable(backups: readonly BackupSummary[]): string {
 }
 
 export async function verify(context: CommandContext, from: string | undefined, options: Options): Promise<void> {
-  const found = from === undefined
-    ? await withJob(context, options, (client, show) => verifyServedBackup(client, options.backup ?? null, show))
-    : await withStores(context, options, async (stores, progress) => {
-      const query = { id: options.backup, readBytes: Infinity };
-      const assessed = await stores.assess(await findBackups(stores, from, query.id), query, progress);
-      return { ...verifiedStore(assessed), unreadableStubs: [] };
-    });
-  const rows = found.losses.flatMap(({ key, problem, paths }) =>
-    (paths.length > 0 ? paths : ["-"]).map((path) => [`${found.url}/${key}`, problem, path])
-  );
-  const unreadable = unreadableRecords(found);
-  const stubs = unreadable.length === 0 ? [] : ["Not every record of the cluster can be read:", ...listOf(unreadable)];
-  const objects = rows.length === 0 ? "" : `\n${table(["OBJECT", "PROBLEM", "PART OF"], rows)}`;
-  printResult(context, options, found, ({ verdict }) => [...stubs, ...verdict, objects].join("\n"));
-  requireIntact({ ...found, isComplete: found.isComplete && unreadable.length === 0 });
+  if (from === undefined) return await perform(context, options, planVerification, { backup: options.backup ?? null });
+  const found = await withStores(context, options, async (stores, progress) => {
+    const query = { id: options.backup, readBytes: Infinity };
+    return verifiedStore(await stores.assess(await findBackups(stores, from, query.id), query, progress));
+  });
+  printOutcome(context, options, verificationOutcome({ ...found, unreadableStubs: [] }));
 }
 
 export async function remove(
@@ -155,45 +121,6 @@ export async function remove(
     await deleteRepository(stores, url);
   });
   context.terminal.out(`${url} was deleted\n`);
-}
-
-/**
- * Formats the report of a restore, starting with the verdict and any missing data.
- * @param verdict the start of a sentence, to which "as of TIME" is appended
- */
-export function reportText(
-  verdict: string,
-  { topics, id, takenMs, lacks, unreadBytes, pinProblem, generationProblem }: RestoreReport,
-  advice: readonly string[],
-): string {
-  const lacking = omissionLines(lacks);
-  return [
-    `${verdict} as of ${new Date(takenMs).toISOString()}${lacking.length > 0 ? ", but some data is missing:" : "."}`,
-    ...listOf(lacking),
-    ...lacks.gaps.length > 0 ? ["Transactions that wrote to these partitions may be incomplete."] : [],
-    ...unreadLines(unreadBytes),
-    ...pinProblem === null ? [] : [`Until the brokers can write to the object store, ${pinProblem}`],
-    ...generationProblem
-      ? [
-        "This restore could not be recorded in the object store, so the next restore needs a correct clock: " +
-        `${generationProblem}`,
-      ]
-      : [],
-    "",
-    table(["TOPIC", "#PARTITIONS", "RETENTION"], topics.map((one) => [one.topic, one.partitions, limitsText(one)])),
-    ...liftedRetentionLines(topics),
-    `The records come from base backup ${id} and the incremental backups after it.`,
-    ...advice,
-    "",
-  ].join("\n");
-}
-
-export function withJob<T>(
-  context: CommandContext,
-  options: Options,
-  run: (client: ClusterClient, show: Progress) => Promise<T>,
-) {
-  return withCluster(context, options, (client) => withProgress(context.terminal, (show) => run(client, show)));
 }
 
 const machine = { disk: realDisk, clock: systemClock, random: systemRandom };

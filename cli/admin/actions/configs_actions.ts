@@ -1,19 +1,12 @@
 /** Implements `kaas configs`. */
 
-import {
-  alterConfigs,
-  describeConfigs,
-  type Resource,
-  resourceText,
-  ResourceType,
-} from "../../../lib/admin/operations/configs.ts";
+import { planSettings, type SettingChanges, type Settings } from "../../../lib/admin/operations/changes/settings.ts";
+import { describeConfigs, type Resource, resourceText, ResourceType } from "../../../lib/admin/operations/configs.ts";
 import { UsageError } from "../../../lib/base/command_errors.ts";
 import { table } from "../../../lib/base/text_table.ts";
-import { groupSettings } from "../../../lib/config/group_config.ts";
-import { brokerSetting } from "../../../lib/config/settings.ts";
-import { topicSetting } from "../../../lib/config/topic_settings.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { type ConnectedOptions, printResult, withCluster } from "../cluster_options.ts";
+import { perform } from "../perform.ts";
 
 interface ResourceOptions extends ConnectedOptions {
   readonly topic?: string[] | undefined;
@@ -56,28 +49,10 @@ export async function alter(
 ): Promise<void> {
   const resources = resourcesOf(options);
   const changes = changesOf(options);
-  const settingOf = options.topic === undefined ? brokerSetting : topicSetting;
-  for (const name of options.delete ?? []) {
-    // The broker accepts this silently, which would hide a typing error.
-    if (options.group ? !Object.hasOwn(groupSettings, name) : settingOf(name) === undefined) {
-      context.terminal.err(`warning: --delete ${name}: unknown setting\n`);
-    }
+  if (Object.keys(changes).length === 0) {
+    throw new UsageError(["no change specified: use --set NAME=VALUE or --delete NAME"]);
   }
-  if (changes.size === 0) throw new UsageError(["no change specified: use --set NAME=VALUE or --delete NAME"]);
-  await withCluster(context, options, async (client) => {
-    for (const resource of resources) await alterConfigs(client, resource, changes, options.dryRun === true);
-    const outcome = resources.map((resource) => ({
-      resource: resourceText(resource),
-      changes: Object.fromEntries(changes),
-    }));
-    const done = options.dryRun === true ? "would be changed" : "changed";
-    printResult(
-      context,
-      options,
-      outcome,
-      (outcome) => outcome.map(({ resource }) => `settings of ${resource} ${done}\n`).join(""),
-    );
-  });
+  await perform(context, options, planSettings, { resources, changes, isDryRun: options.dryRun });
 }
 
 function resourcesOf({ topic, group, broker, allBrokers }: ResourceOptions): Resource[] {
@@ -97,7 +72,10 @@ function resourcesOf({ topic, group, broker, allBrokers }: ResourceOptions): Res
 }
 
 /** Returns the values of `--set NAME=VALUE`, and null for each `--delete NAME`. @throws {UsageError} */
-export function changesOf(options: { readonly set?: string[]; readonly delete?: string[] }, setFlag = "--set") {
+export function changesOf(
+  options: { readonly set?: string[]; readonly delete?: string[] },
+  setFlag = "--set",
+): SettingChanges {
   const changes = new Map<string, string | null>();
   const note = (name: string, value: string | null, flag: string) => {
     if (changes.has(name)) throw new UsageError([`${flag} ${name}: ${name} is named more than once`]);
@@ -106,8 +84,13 @@ export function changesOf(options: { readonly set?: string[]; readonly delete?: 
   for (const text of options.set ?? []) {
     const equals = text.indexOf("=");
     if (equals <= 0) throw new UsageError([`${setFlag} ${text}: expected NAME=VALUE, such as retention.ms=86400000`]);
-    note(text.slice(0, equals), text.slice(equals + 1), setFlag);
+    note(text.slice(0, equals).trim(), text.slice(equals + 1), setFlag);
   }
   for (const name of options.delete ?? []) note(name, null, "--delete");
-  return changes;
+  return Object.fromEntries(changes);
+}
+
+/** Returns the settings of `--config` for a new topic. @throws {UsageError} */
+export function settingsOf({ config }: { readonly config?: string[] | undefined }): Settings {
+  return changesOf({ set: config }, "--config") as Settings;
 }

@@ -1,7 +1,8 @@
 /** Implements `kaas groups` except for `reset-offsets`. */
 
+import { planGroupDeletion } from "../../../lib/admin/operations/changes/groups.ts";
 import { type GroupReport, groupReport } from "../../../lib/admin/operations/group_report.ts";
-import { deleteGroup, groupTypes, isShareGroup, listGroups } from "../../../lib/admin/operations/groups.ts";
+import { groupTypes, isShareGroup, listGroups } from "../../../lib/admin/operations/groups.ts";
 import { redrive, type RedriveReport } from "../../../lib/admin/operations/queues/redrive.ts";
 import { heldGroupOf } from "../../../lib/admin/operations/queues/redrive_progress.ts";
 import { deleteShareOffsets } from "../../../lib/admin/operations/queues/share_offsets.ts";
@@ -17,6 +18,7 @@ import { partitionKey } from "../../../lib/partition_state.ts";
 import { offsetDeleteRequest, offsetDeleteResponse } from "../../../lib/protocol/messages/offset_delete.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { type ConnectedOptions, printResult, withCluster } from "../cluster_options.ts";
+import { perform } from "../perform.ts";
 import { topicsAndPartitions } from "../topic_arguments.ts";
 
 const SHOWN_RANGES = 20;
@@ -110,21 +112,8 @@ function partitionsText(partitions: readonly TopicPartition[]): string {
   return parts.join(" ") || "-";
 }
 
-export async function deleteGroups(
-  context: CommandContext,
-  groupIds: string[],
-  options: ConnectedOptions,
-): Promise<void> {
-  await withCluster(context, options, async (client) => {
-    const outcomes: { groupId: string; deleted: boolean; error: string | null }[] = [];
-    for (const groupId of groupIds) {
-      const error = (await deleteGroup(client, groupId))?.message ?? null;
-      outcomes.push({ groupId, deleted: error === null, error });
-    }
-    const deleted = outcomes.filter((outcome) => outcome.deleted);
-    printResult(context, options, outcomes, () => deleted.map(({ groupId }) => `group ${groupId} deleted\n`).join(""));
-    failIfAny(outcomes.flatMap(({ error }) => error ?? []));
-  });
+export function deleteGroups(context: CommandContext, groups: string[], options: ConnectedOptions): Promise<void> {
+  return perform(context, options, planGroupDeletion, { groups });
 }
 
 export async function deleteOffsets(
@@ -159,7 +148,9 @@ export async function deleteOffsets(
       },
       ({ errorCode }) => errorCode,
     );
-    if (reply.errorCode !== ErrorCode.NONE) throw new BrokerRefusal(`group ${groupId}`, reply.errorCode);
+    if (reply.errorCode !== ErrorCode.NONE) {
+      throw new BrokerRefusal(`group ${groupId}`, reply.errorCode, null, "Delete");
+    }
     const outcomes = reply.topics.flatMap(({ name, partitions }) =>
       partitions.map(({ partitionIndex, errorCode }) => ({
         topic: name,
@@ -167,7 +158,8 @@ export async function deleteOffsets(
         error: errorCode === ErrorCode.NONE ? null : errorName(errorCode),
         refusal: errorCode === ErrorCode.NONE
           ? null
-          : new BrokerRefusal(partitionKey({ topic: name, partition: partitionIndex }), errorCode).message,
+          : new BrokerRefusal(partitionKey({ topic: name, partition: partitionIndex }), errorCode, null, "Read")
+            .message,
       }))
     );
     const shown = outcomes.map(({ refusal: _, ...outcome }) => outcome);

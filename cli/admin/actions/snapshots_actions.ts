@@ -1,61 +1,37 @@
 /** Implements `kaas snapshots`. */
 
-import { backupStatus } from "../../../lib/admin/operations/backup.ts";
+import { planSnapshot, planSnapshotDeletion } from "../../../lib/admin/operations/changes/snapshots.ts";
 import { alterConfigs, ResourceType } from "../../../lib/admin/operations/configs.ts";
-import {
-  createSnapshot,
-  deleteSnapshot,
-  type ListedSnapshot,
-  listSnapshots,
-  snapshotSchedule,
-} from "../../../lib/admin/operations/snapshots.ts";
+import { listSnapshots, snapshotContent, snapshotSchedule } from "../../../lib/admin/operations/snapshots.ts";
 import { recoveryCopyLines } from "../../../lib/backup/snapshots/recovery_copies.ts";
 import { counted } from "../../../lib/base/counted.ts";
 import { sizeText, table, timeText } from "../../../lib/base/text_table.ts";
-import { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { requireConsent } from "../../consent.ts";
-import { withProgress } from "../../progress_bar.ts";
 import { parseInterval } from "../../records/position.ts";
 import { type ConnectedOptions, printResult, withCluster } from "../cluster_options.ts";
+import { perform } from "../perform.ts";
 
 type TopicsOptions = ConnectedOptions & { readonly topics?: string[] | undefined };
 
-export async function create(context: CommandContext, name: string | null, options: TopicsOptions): Promise<void> {
-  const params = { name, topics: options.topics ?? null };
-  const snapshot = await withCluster(
-    context,
-    options,
-    (client) => withProgress(context.terminal, (report) => createSnapshot(client, params, report)),
-  );
-  printResult(
-    context,
-    options,
-    snapshot,
-    ({ id, bytes }) => `snapshot ${id} created: ${contentOf(snapshot)}, ${sizeText(bytes)}\n`,
-  );
+export function create(context: CommandContext, name: string | null, options: TopicsOptions): Promise<void> {
+  return perform(context, options, planSnapshot, { name, topics: options.topics ?? null });
 }
 
 export async function list(context: CommandContext, options: ConnectedOptions): Promise<void> {
   printResult(context, options, await withCluster(context, options, listSnapshots), (all) =>
     table(
       ["ID", "NAME", "KIND", "TAKEN", "#SIZE", "CONTENT"],
-      all.map((one) => [one.id, one.name, one.kind, timeText(one.takenMs), sizeText(one.bytes), contentOf(one)]),
+      all.map((one) => [one.id, one.name, one.kind, timeText(one.takenMs), sizeText(one.bytes), snapshotContent(one)]),
     ));
 }
 
-export async function deleteSnapshots(
+export function deleteSnapshots(
   context: CommandContext,
-  names: string[],
+  snapshots: string[],
   options: ConnectedOptions & { readonly yes?: true | undefined },
 ): Promise<void> {
-  requireConsent(context, options, `Permanently delete ${names.join(", ")}?`);
-  const deleted: { id: string }[] = [];
-  await withCluster(context, options, async (client) => {
-    for (const name of names) deleted.push(await deleteSnapshot(client, name));
-  }).finally(() =>
-    printResult(context, options, deleted, (all) => all.map(({ id }) => `snapshot ${id} deleted\n`).join(""))
-  );
+  return perform(context, options, planSnapshotDeletion, { snapshots });
 }
 
 export async function schedule(
@@ -90,31 +66,4 @@ export async function schedule(
       intervalMs / ms
     }${unit}, keeping ${keep}\n`;
   });
-}
-
-/** Tells somebody who erases records where copies remain, if that user may describe the cluster. */
-export async function warnOfRemainingCopies(
-  { terminal }: CommandContext,
-  client: ClusterClient,
-  topics: readonly string[],
-) {
-  const all = await listSnapshots(client).catch(() => []);
-  const ids = all.filter((one) => one.topics.some((name) => topics.includes(name))).map(({ id }) => id);
-  if (ids.length > 0) terminal.err(`These snapshots may still have the records: ${ids.join(" ")}\n`);
-  const backup = await backupStatus(client).catch(() => null);
-  if (topics.length === 0 || !backup?.url || backup.erasureMs < 0) return;
-  const { url, intervalMs, erasureMs, neededUrls, formerUrls, pins } = backup;
-  const condition = intervalMs === 0 ? ", if you run kaas backup run now" : "";
-  terminal.err(
-    `The last backup copy will be deleted from ${url} by ` +
-      `${timeText(Date.now() + intervalMs + erasureMs)}${condition}.` +
-      (url.startsWith("s3:") ? " A bucket with versioning keeps it until its own rules expire it.\n" : "\n"),
-  );
-  const others = [...new Set([...neededUrls, ...formerUrls, ...pins])];
-  if (others.length > 0) terminal.err(`Until you delete them, these may keep a copy: ${others.join(" ")}\n`);
-}
-
-function contentOf({ isOfCluster, topics }: ListedSnapshot): string {
-  if (isOfCluster) return `the cluster with ${counted(topics.length, "topic")}`;
-  return topics.length > 0 && topics.length <= 3 ? topics.join(", ") : counted(topics.length, "topic");
 }

@@ -2,6 +2,8 @@
 
 import { closeSync, fsyncSync, openSync, writeFileSync } from "node:fs";
 import { resolve, sep } from "node:path";
+import { configsOf } from "../../../lib/admin/operations/changes/settings.ts";
+import { restoreLines } from "../../../lib/admin/operations/restore_text.ts";
 import { isControllerRunning } from "../../../lib/admin/operations/volume.ts";
 import { type Divergence, OldSite } from "../../../lib/backup/standby/old_site.ts";
 import {
@@ -35,9 +37,9 @@ import { DIVERGED, jsonPrinter } from "../../records/json_lines.ts";
 import { parseInterval, parsePastTime } from "../../records/position.ts";
 import { dataFolderOf, requireStopped, usedDataFolderOf } from "../../volume/data_folder.ts";
 import { printResult } from "../cluster_options.ts";
-import { reportText, withStores } from "./backup_actions.ts";
+import { withStores } from "./backup_actions.ts";
+import { settingsOf } from "./configs_actions.ts";
 import { restoreAdvice } from "./restore_advice.ts";
-import { configsOf } from "./topics_actions.ts";
 
 const platform = { disk: realDisk, clock: systemClock, random: systemRandom, logger: silentLogger };
 /** A promotion in the standby's container must end before the standby does. */
@@ -184,7 +186,7 @@ function withSwitch<T>(
   const order = {
     ...platform,
     dataFolder,
-    configs: configsOf(options),
+    configs: configsOf(settingsOf(options)),
     acceptsLosses: options.acceptDataLoss,
     verifies: options.verify,
     waitMs: parseInterval("--wait", options.wait!),
@@ -212,7 +214,7 @@ async function printReport(
     ...oldSite && oldSite !== "stopped" ? laterRecords : [],
     ...await restoreAdvice(context, dataFolder, report),
   ];
-  printResult(context, options, report, () => reportText(verdict, report, advice));
+  printResult(context, options, report, () => [...restoreLines(verdict, report), ...advice, ""].join("\n"));
 }
 
 export async function diverged(

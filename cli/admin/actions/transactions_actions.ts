@@ -1,17 +1,16 @@
 /** Implements `kaas transactions list|describe|abort`. */
 
-import { abortHanging } from "../../../lib/admin/operations/hanging_transactions.ts";
+import { planAbort, planHangingAbort } from "../../../lib/admin/operations/changes/transactions.ts";
 import {
   type DescribedTransaction,
   describeTransaction,
-  fenceProducer,
   listTransactions,
 } from "../../../lib/admin/operations/transactions.ts";
 import { UsageError } from "../../../lib/base/command_errors.ts";
-import { table } from "../../../lib/base/text_table.ts";
+import { printable, table } from "../../../lib/base/text_table.ts";
 import type { CommandContext } from "../../command_context.ts";
-import { requireConsent } from "../../consent.ts";
 import { type ConnectedOptions, printResult, withCluster } from "../cluster_options.ts";
+import { outcomeOf, perform, printOutcome } from "../perform.ts";
 import { topicsAndPartitions } from "../topic_arguments.ts";
 
 export async function list(
@@ -53,7 +52,9 @@ export async function describe(context: CommandContext, ids: string[], options: 
 function describedText(one: DescribedTransaction): string {
   const since = one.startedAtMs === null ? "" : ` since ${new Date(one.startedAtMs).toISOString()}`;
   const head =
-    `${one.transactionalId}: ${one.state}${since}, producer ${one.producerId} in epoch ${one.producerEpoch}, ` +
+    `${
+      printable(one.transactionalId)
+    }: ${one.state}${since}, producer ${one.producerId} in epoch ${one.producerEpoch}, ` +
     `timeout ${one.timeoutMs / 1000} s\n`;
   if (one.partitions.length === 0) return head;
   return `${head}\n${table(["TOPIC", "#PARTITION"], one.partitions.map(({ topic, partition }) => [topic, partition]))}`;
@@ -75,15 +76,11 @@ export async function abort(
   if (id === undefined && (topic === undefined || startOffset === undefined)) {
     throw new UsageError(["expected a transactional id, or --topic TOPIC:P and --start-offset N"]);
   }
-  const what = id ?? `the transaction at offset ${startOffset} of ${topic}`;
-  requireConsent(context, options, `Abort ${what}?`);
+  if (id !== undefined) return await perform(context, options, planAbort, { transactionalId: id });
   await withCluster(context, options, async (client) => {
-    if (id !== undefined) await fenceProducer(client, id);
-    else {
-      const keys = await topicsAndPartitions(client, [topic!], "--topic");
-      if (keys.length !== 1) throw new UsageError([`--topic: ${topic} is more than one partition, expected TOPIC:P`]);
-      await abortHanging(client, keys[0], startOffset!);
-    }
-    printResult(context, options, { aborted: what }, () => `${what} aborted\n`);
+    const keys = await topicsAndPartitions(client, [topic!], "--topic");
+    if (keys.length !== 1) throw new UsageError([`--topic: ${topic} is more than one partition, expected TOPIC:P`]);
+    const params = { ...keys[0], startOffset: startOffset! };
+    printOutcome(context, options, await outcomeOf(context, options, (one) => planHangingAbort(client, one), params));
   });
 }

@@ -1,25 +1,26 @@
 /** Implements `kaas users`. */
 
-import { servedAcls } from "../../../lib/admin/operations/acls.ts";
+import { aclLines, servedAcls } from "../../../lib/admin/operations/acls.ts";
+import { effectiveAcls } from "../../../lib/admin/operations/changes/acls.ts";
+import { planTopicCreation } from "../../../lib/admin/operations/changes/topics.ts";
+import { planPassword, planUserDeletion } from "../../../lib/admin/operations/changes/users.ts";
 import { clientProperties, type ClientSettings } from "../../../lib/admin/operations/security.ts";
-import { servedUsers, storedUsers, storePassword, type Users } from "../../../lib/admin/operations/users.ts";
+import { servedUsers, storedUsers, type Users } from "../../../lib/admin/operations/users.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
-import { ErrorCode } from "../../../lib/base/errors.ts";
 import { stopOnFailure } from "../../../lib/base/lifecycle.ts";
 import { errorText } from "../../../lib/base/observability/logger.ts";
 import { table } from "../../../lib/base/text_table.ts";
 import { topicNameProblem } from "../../../lib/cluster/topics/topic_name.ts";
-import { BrokerRefusal } from "../../../lib/network/client/broker_refusal.ts";
 import { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
-import { createTopicsRequest, createTopicsResponse } from "../../../lib/protocol/messages/create_topics.ts";
 import { type Acl, WILDCARD } from "../../../lib/security/authorization/acl.ts";
 import { randomText } from "../../../lib/security/sasl/scram.ts";
 import { isDescriptor } from "../../../lib/volume/disk/input_file.ts";
 import type { CommandContext } from "../../command_context.ts";
+import { callerOf } from "../caller.ts";
 import { type ConnectedOptions, printResult, withCluster } from "../cluster_options.ts";
 import { askPassword, readPassword } from "../login.ts";
+import { outcomeOf, printOutcome } from "../perform.ts";
 import { withVolumeState } from "../volume_state.ts";
-import { aclTable } from "./acls_actions.ts";
 
 interface UserOptions extends ConnectedOptions {
   readonly data?: string;
@@ -54,7 +55,6 @@ export function setPassword(
   user: string,
   isNew: boolean,
 ): Promise<void> {
-  if (user === "" || user.startsWith("User:")) throw new UsageError(["NAME: expected a name without User:"]);
   const { clientFile } = options;
   const acls = aclsOf(user, options);
   if (options.data !== undefined && (acls.length > 0 || clientFile !== undefined)) {
@@ -63,37 +63,36 @@ export function setPassword(
   const giveUp: CommandContext["giveUp"] = (...rights) =>
     context.giveUp(...rights.filter((one) => one !== "write" || clientFile === undefined));
   return withUsers({ ...context, giveUp }, options, async (users, session) => {
-    if (users.mechanisms.has(user) === isNew) {
-      throw new CommandFailure(
-        isNew
-          ? `user ${user} exists; change the password with kaas users set-password, or the permissions with kaas acls`
-          : `there is no user ${user}`,
-      );
-    }
-    const password = await newPassword(user, options);
+    const plan = await planPassword(users, { user, isNew, password: () => password });
+    const password: string = await newPassword(user, options);
     if (clientFile !== undefined) await writeClientFile(clientFile, session!, user, password);
     // The user comes last, so that the command can be repeated after a failure.
-    await stopOnFailure({ stop: async () => void (clientFile && await Deno.remove(clientFile)) }, async () => {
-      if (acls.length > 0) await grant(session!, acls);
-      await storePassword(users, user, password);
-    });
-    printResult(
-      context,
-      options,
-      { user, clientFile, ...acls.length > 0 && { acls } },
-      () =>
-        `${isNew ? "Created user" : "Changed the password of"} ${user}.\n` + (acls.length > 0 ? aclTable(acls) : "") +
-        (clientFile === undefined ? "" : `Authenticate with --command-config ${clientFile}\n`),
+    const { lines } = await stopOnFailure(
+      { stop: async () => void (clientFile && await Deno.remove(clientFile)) },
+      async () => {
+        if (acls.length > 0) await grant(session!, acls);
+        return await plan.run(() => {});
+      },
     );
+    printOutcome(context, options, {
+      result: { user, clientFile, ...acls.length > 0 && { acls } },
+      lines: [
+        ...lines,
+        ...acls.length > 0 ? aclLines(acls) : [],
+        ...clientFile === undefined ? [] : [`Authenticate with --command-config ${clientFile}`],
+      ],
+    });
   });
 }
 
 export function remove(context: CommandContext, options: UserOptions, user: string): Promise<void> {
-  return withUsers(context, options, async (users) => {
-    const mechanisms = users.mechanisms.get(user);
-    if (mechanisms === undefined) throw new CommandFailure(`there is no user ${user}`);
-    for (const mechanism of mechanisms) await users.alter(user, mechanism, null);
-    printResult(context, options, { user }, () => `Deleted user ${user}.\n`);
+  return withUsers(context, options, async (users, session) => {
+    const caller = session ? callerOf(session.client, session.settings) : null;
+    printOutcome(
+      context,
+      options,
+      await outcomeOf(context, options, (one) => planUserDeletion(users, caller, one), { user }),
+    );
   });
 }
 
@@ -107,7 +106,6 @@ function aclsOf(user: string, { produce = [], consume = [], group }: UserOptions
     { principal: `User:${user}`, host: WILDCARD, permission: "Allow", operation, type, name, patternType }
   );
   const problems = [...produce, ...consume].flatMap((topic) => topicNameProblem(topic) ?? []);
-  if (user === WILDCARD) problems.push("NAME: * stands for everybody");
   if (problems.length > 0) throw new UsageError(problems);
   const ownGroups = consume.length > 0
     ? [allow("Read", "group", user), allow("Read", "group", `${user}.`, "prefix")]
@@ -119,21 +117,12 @@ function aclsOf(user: string, { produce = [], consume = [], group }: UserOptions
   ];
 }
 
-/** Creates the ACLs, and those of their topics that are missing. @throws {BrokerRefusal} */
+/** Creates the ACLs, and those of their topics that are missing. @throws {CommandFailure | BrokerRefusal} */
 async function grant({ client }: Session, acls: readonly Acl[]): Promise<void> {
-  await servedAcls(client).create(acls);
-  const names = new Set(acls.filter(({ type }) => type === "topic").map(({ name }) => name));
-  const { topics } = await client.controller(createTopicsRequest, createTopicsResponse, {
-    topics: Array.from(
-      names,
-      (name) => ({ name, numPartitions: -1, replicationFactor: -1, assignments: [], configs: [] }),
-    ),
-    timeoutMs: client.timeoutMs,
-  });
-  const failed = topics.find(({ errorCode }) =>
-    errorCode !== ErrorCode.NONE && errorCode !== ErrorCode.TOPIC_ALREADY_EXISTS
-  );
-  if (failed !== undefined) throw new BrokerRefusal(`topic ${failed.name}`, failed.errorCode, failed.errorMessage);
+  await servedAcls(client).create(effectiveAcls(acls));
+  const topics = [...new Set(acls.filter(({ type }) => type === "topic").map(({ name }) => name))];
+  const { failures = [] } = await planTopicCreation(client, { topics, ifNotExists: true }).run(() => {});
+  if (failures.length > 0) throw new CommandFailure(failures.join("; "));
 }
 
 /** Writes a new file with which the user reaches the same listener as this command. @throws {CommandFailure} */

@@ -3,11 +3,12 @@
  * with `{ error }`. Times are in ms since 1970, and rates are per second. Null means unknown, or not permitted.
  */
 
-import type { Acl, AclOperation } from "../../security/authorization/acl.ts";
+import type { Acl, AclOperation, ResourceKind } from "../../security/authorization/acl.ts";
 
 /** Operations that change nothing. */
 export interface Queries {
   account(input: Nothing): Account;
+  may(input: Need): boolean;
   cluster(input: Nothing): Cluster;
   health(input: Nothing): Health;
   planRebalance(input: RebalanceParams): RebalancePlan;
@@ -17,12 +18,12 @@ export interface Queries {
   topic(input: { topic: string }): Topic;
   offsets(input: { topic: string; partitions: number[] }): OffsetRange[];
   settings(input: SettingsOwner): readonly Setting[];
+  search(input: Search): SearchStep;
   message(input: TopicPartition & { offset: number }): Message;
   groups(input: Nothing): GroupSummary[];
   group(input: { group: string }): Group;
   /** What the coordinator has measured lately, oldest first. */
   lagHistory(input: { group: string }): { atMs: number; lag: number; lagSeconds: number | null }[];
-  planReset(input: { group: string; topics: string[]; to: ResetTarget; value: number }): Reset[];
   /** `missing` has the brokers that could not list theirs. */
   transactions(input: Nothing): { all: Transaction[]; missing: number[] };
   hangingTransactions(input: { olderThanMs: number }): HangingTransaction[];
@@ -39,17 +40,20 @@ export interface Queries {
   checkAccess(input: AccessQuestion): { isAllowed: boolean; reason: string };
 }
 
-/** The inputs of operations that change something. A read-only console refuses them. */
+/**
+ * The inputs of operations that change something. A read-only console refuses them. `api/NAME/preview` changes nothing, and
+ * returns a {@link Preview}. `api/NAME` takes its `params` with its `state`, and returns an {@link Outcome}.
+ */
 export interface Changes {
   drain: { nodeId: number };
   cancelDrain: { nodeId: number };
   forgetBroker: { nodeId: number };
   rebalance: RebalanceParams;
-  createTopic: { topic: string; partitions: number; settings: Record<string, string> };
+  createTopic: { topic: string; partitions?: number; settings: Record<string, string> };
   addPartitions: { topic: string; partitions: number };
   deleteTopic: { topic: string };
-  /** By default in all partitions, and up to their ends. */
-  deleteRecords: { topic: string; partition?: number; beforeOffset?: number };
+  /** The offset -1 is the end. */
+  deleteRecords: { cuts: (TopicPartition & { offset: number })[] };
   undeleteTopic: { topic: string; topicId: string; newName: string; settings?: Record<string, string> };
   purgeTopic: { topic: string; topicId: string };
   createSnapshot: { name: string | null; topics: string[] | null };
@@ -63,19 +67,46 @@ export interface Changes {
     value: string | null;
     headers: [name: string, value: string][];
   };
-  resetOffsets: { group: string; offsets: (TopicPartition & { newOffset: number })[] };
+  resetOffsets: { group: string; topics: string[]; to: ResetTarget };
   deleteGroup: { group: string };
-  abortTransaction: { transactionalId: string };
+  abortTransaction: Pick<Transaction, "transactionalId" | "startedAtMs">;
   abortHanging: TopicPartition & { startOffset: number };
-  runBackup: Nothing;
-  /** Fails if objects are missing or damaged. */
-  verifyBackup: { backup: string };
-  restoreBackedUpTopic: { backup: string; topic: string; newName: string; settings?: Record<string, string> };
-  setPassword: { user: string; password: string };
+  runBackup: { acceptsLosses: boolean };
+  /** `backup` is a base backup, or null for the latest state. */
+  verifyBackup: { backup: string | null };
+  restoreBackedUpTopic: {
+    backup: string | null;
+    topic: string;
+    newName: string;
+    settings?: Record<string, string>;
+    acceptsLosses: boolean;
+  };
+  setPassword: { user: string; password: string; isNew: boolean };
   deleteUser: { user: string };
-  alterQuota: Omit<Quota, "value"> & { value: string | null };
+  /** In `holder`, `*` is the default. */
+  alterQuota: { holder: Record<string, string>; quota: string; value: string | null };
   createAcls: { acls: Acl[] };
   deleteAcl: Acl;
+}
+
+export interface Preview {
+  effects: readonly string[];
+  params: object;
+  state: string;
+}
+
+/** What the command of the same name prints. With `error`, it has not done everything. */
+export interface Outcome {
+  error?: string;
+  lines: readonly string[];
+  warnings: readonly string[];
+}
+
+/** A permission. Without a name, on any topic. */
+export interface Need {
+  operation: Right;
+  type: ResourceKind;
+  name?: string;
 }
 
 export type Input<Name extends keyof Queries> = Parameters<Queries[Name]>[0];
@@ -141,6 +172,7 @@ export interface Broker {
   isController: boolean;
   /** How many of the broker's workers are up. */
   workers: number;
+  responds: boolean;
   rates: Rates | null;
 }
 
@@ -178,6 +210,8 @@ export interface Folder {
   path: string;
   totalBytes: number | null;
   freeBytes: number | null;
+  /** The free bytes at which producers are refused. */
+  reserveBytes: number;
   brokers: {
     nodeId: number;
     /** The folder's state, or the broker's state if the broker has not answered. */
@@ -239,7 +273,7 @@ export interface Payload {
   text: string;
   base64: string;
   /** Why the data could not be decoded with its schema. */
-  problem?: string;
+  problem?: string | undefined;
 }
 
 export interface Message {
@@ -260,7 +294,6 @@ export interface OffsetRange {
   end: number;
 }
 
-/** The body of `api/search`, which responds with server-sent {@link SearchEvent}s. */
 export interface Search {
   topic: string;
   partition: number | null;
@@ -269,18 +302,30 @@ export interface Search {
   at: number;
   filterIn: "anywhere" | "key" | "value" | "header" | "expression";
   filter: string;
-  /** Continues an earlier search. */
+  /** That of the times in an expression. */
+  timeZone?: string | undefined;
+  /** The most messages that this step returns. */
+  limit: number;
+  /** Continues a search. */
   rest?: OffsetRange[] | undefined;
+  /** For `live`: the scope of the last search, after which this one begins. It returns the newest messages first. */
+  after?: OffsetRange[] | undefined;
+  /** Returns the oldest messages first, and whole unless they are large. */
+  isDownload?: boolean | undefined;
 }
 
-export interface SearchEvent {
+export interface SearchStep {
   messages: Message[];
-  /** Records read so far. */
-  scanned: number;
-  /** Matches so far that a live search left out, because they came too fast to show. */
-  skipped?: number;
-  /** In the last event: what has not been searched. */
-  rest?: OffsetRange[];
+  /** How many records this step has searched, and how many of those name a schema but could not be decoded. */
+  searched: number;
+  undecoded: number;
+  /** Why the first of them could not. */
+  problem?: string;
+  /** What has not been searched. */
+  rest: OffsetRange[];
+  /** In the first step: all that the search covers, and how many offsets after that wait for open transactions. */
+  scope?: OffsetRange[];
+  heldBack?: number;
 }
 
 export interface GroupSummary {
@@ -293,6 +338,8 @@ export interface GroupSummary {
 }
 
 export interface Group extends GroupSummary {
+  /** Where the next record waits for an open transaction. */
+  blocked: TopicPartition[];
   members: readonly {
     memberId: string;
     clientId: string;
@@ -314,18 +361,18 @@ interface Backlog extends Record<"waiting" | "locked" | "delayed" | "deadLetters
   locks: readonly { memberId: string; count: number }[];
 }
 
-export type ResetTarget = "earliest" | "latest" | "time" | "offset" | "shift";
-
-export interface Reset extends TopicPartition {
-  currentOffset: number | null;
-  newOffset: number;
-}
+export type ResetTarget =
+  | { kind: "earliest" | "latest" }
+  | { kind: "offset"; offset: number }
+  | { kind: "shift"; by: number }
+  | { kind: "time"; ms: number };
 
 export interface Transaction {
   transactionalId: string;
   state: string;
   producerId: number;
-  /** Null unless the transaction is open. */
+  /** Both are null unless the transaction is open. */
+  startedAtMs: number | null;
   openMs: number | null;
   partitions: readonly TopicPartition[];
 }
@@ -377,6 +424,7 @@ export interface BackupStatus {
   backups: { id: string; takenMs: number; bytes: number }[];
   running: string[];
   problems: string[];
+  notes: string[];
   neededUrls: string[];
 }
 

@@ -1,6 +1,6 @@
 /** Reads and changes ACLs, through a broker or on the volume. */
 
-import { ErrorCode } from "../../base/errors.ts";
+import { tableLines } from "../../base/text_table.ts";
 import { BrokerRefusal } from "../../network/client/broker_refusal.ts";
 import type { ClusterClient } from "../../network/client/cluster_client.ts";
 import {
@@ -13,9 +13,10 @@ import {
 } from "../../protocol/messages/acls.ts";
 import { type Acl, type AclFilter, matchesAclFilter } from "../../security/authorization/acl.ts";
 import type { AclStore } from "../../security/authorization/acl_store.ts";
-import { type AclPolicy, superUsersOf } from "../../security/authorization/acl_table.ts";
+import { type AclPolicy, AclTable, superUsersOf } from "../../security/authorization/acl_table.ts";
 import { aclFromWire, aclToWire, filterToWire } from "../../security/authorization/acl_wire.ts";
 import { type BrokerSettings, describeBrokerConfigs } from "./configs.ts";
+import { requireSuccess } from "./jobs.ts";
 
 export interface BrokerPolicy extends AclPolicy {
   readonly isTrial: boolean;
@@ -35,7 +36,11 @@ export interface AclSource {
 export function servedAcls(client: ClusterClient): AclSource {
   return {
     async list() {
-      const { resources } = accepted(await client.any(describeAclsRequest, describeAclsResponse, filterToWire({})));
+      const { resources } = requireSuccess(
+        "ACLs",
+        await client.any(describeAclsRequest, describeAclsResponse, filterToWire({})),
+        "Describe",
+      );
       return resources.flatMap((resource) =>
         resource.acls.flatMap((acl) => aclFromWire({ ...resource, ...acl }) ?? [])
       );
@@ -71,6 +76,32 @@ export function policyOf(settings: BrokerSettings): BrokerPolicy {
   };
 }
 
+/** Takes a name, `User:NAME` or `*`. */
+export function principalOf(user: string): string {
+  return user.startsWith("User:") ? user : `User:${user}`;
+}
+
+export function aclLines(acls: readonly Acl[]): string[] {
+  const rows = acls.map((
+    acl,
+  ) => [acl.principal, acl.permission, acl.type, acl.patternType, acl.name, acl.operation, acl.host]);
+  return tableLines(["PRINCIPAL", "PERMISSION", "RESOURCE", "PATTERN", "NAME", "OPERATION", "HOST"], rows.sort());
+}
+
+/** Decides as the brokers would. `notes` say why they might not. */
+export async function accessChecker(source: AclSource): Promise<{ rules: AclTable; notes: string[] }> {
+  const acls = await source.list();
+  const policy = await source.policy();
+  return {
+    rules: new AclTable(acls, policy ?? { superUsers: [], allowsWithoutAcl: false }),
+    notes: policy === null
+      ? ["the brokers' super.users and allow.everyone.if.no.acl.found are not known here"]
+      : policy.isTrial
+      ? ["the brokers are in trial mode, and allow what the ACLs deny"]
+      : [],
+  };
+}
+
 /** The ACLs on a volume. */
 export function storedAcls(store: AclStore): AclSource {
   const alter = async (change: (present: readonly Acl[]) => Acl[]) => {
@@ -94,6 +125,5 @@ export function storedAcls(store: AclStore): AclSource {
 }
 
 function accepted<T extends { readonly errorCode: number; readonly errorMessage: string | null }>(result: T): T {
-  if (result.errorCode !== ErrorCode.NONE) throw new BrokerRefusal("ACLs", result.errorCode, result.errorMessage);
-  return result;
+  return requireSuccess("ACLs", result, "Alter");
 }

@@ -45,11 +45,6 @@ export async function verifyServedBackup(client: ClusterClient, backup: string |
   return await runJob(client, verifyBackupRequest, verifyBackupResponse, { backup }, options) as ClusterVerification;
 }
 
-/** Returns one line for each remote segment on the volume that cannot be read back. */
-export function unreadableRecords({ unreadableStubs }: Pick<ClusterVerification, "unreadableStubs">): string[] {
-  return unreadableStubs.map((path) => `the records of ${path} cannot be read`);
-}
-
 export async function restoreBackedUpTopic(
   client: ClusterClient,
   params: Omit<InputOf<typeof restoreTopicRequest>, "jobId">,

@@ -2,6 +2,7 @@
 
 import { CommandFailure } from "../../base/command_errors.ts";
 import { ErrorCode } from "../../base/errors.ts";
+import { tableLines } from "../../base/text_table.ts";
 import { withoutUnit } from "../../base/units.ts";
 import { BrokerRefusal } from "../../network/client/broker_refusal.ts";
 import type { ClusterClient } from "../../network/client/cluster_client.ts";
@@ -62,7 +63,9 @@ export async function describeConfigs(
       ? await client.node(Number(resource.name), describeConfigsRequest, describeConfigsResponse, request)
       : await client.any(describeConfigsRequest, describeConfigsResponse, request);
     const [{ errorCode, errorMessage, configs }] = results;
-    if (errorCode !== ErrorCode.NONE) throw new BrokerRefusal(resourceText(resource), errorCode, errorMessage);
+    if (errorCode !== ErrorCode.NONE) {
+      throw new BrokerRefusal(resourceText(resource), errorCode, errorMessage, "DescribeConfigs");
+    }
     described.push({
       resource,
       configs: configs.map((config) => ({
@@ -114,7 +117,9 @@ export async function alterConfigs(
     ? await client.node(Number(resource.name), incrementalAlterConfigsRequest, incrementalAlterConfigsResponse, request)
     : await client.controller(incrementalAlterConfigsRequest, incrementalAlterConfigsResponse, request);
   const [{ errorCode, errorMessage }] = responses;
-  if (errorCode !== ErrorCode.NONE) throw new BrokerRefusal(resourceText(resource), errorCode, errorMessage);
+  if (errorCode !== ErrorCode.NONE) {
+    throw new BrokerRefusal(resourceText(resource), errorCode, errorMessage, "AlterConfigs");
+  }
 }
 
 /** Formats a resource: `topic orders`, `broker 0`, `all brokers`. */
@@ -138,10 +143,21 @@ export async function describeQuotas(client: ClusterClient, wanted: QuotaHolder 
     components,
     strict: false,
   });
-  return (requireSuccess("quotas", reply).entries ?? []).flatMap(({ entity, values }) => {
+  return (requireSuccess("quotas", reply, "DescribeConfigs").entries ?? []).flatMap(({ entity, values }) => {
     const holder: QuotaHolder = Object.fromEntries(entity.map((one) => [one.entityType, one.entityName]));
     return values.map(({ key, value }) => ({ holder, quota: key, value }));
   }).sort((a, b) => JSON.stringify(a) < JSON.stringify(b) ? -1 : 1);
+}
+
+export function quotaLines(quotas: readonly { holder: QuotaHolder; quota: string; value: number }[]): string[] {
+  return tableLines(
+    ["USER", "CLIENT ID", "IP", "QUOTA", "#VALUE"],
+    quotas.map(({ holder, quota, value }) => [
+      ...["user", "client-id", "ip"].map((type) => type in holder ? holder[type] ?? "*" : null),
+      quota,
+      value,
+    ]),
+  );
 }
 
 /** Sets quotas. A null value removes one. @throws {BrokerRefusal | CommandFailure} */
@@ -157,5 +173,9 @@ export async function alterQuotas(
     return { key, value, remove: text === null };
   });
   const request = { entries: [{ entity, ops }], validateOnly: false };
-  requireSuccess("quotas", (await client.any(alterClientQuotasRequest, alterClientQuotasResponse, request)).entries[0]);
+  requireSuccess(
+    "quotas",
+    (await client.any(alterClientQuotasRequest, alterClientQuotasResponse, request)).entries[0],
+    "AlterConfigs",
+  );
 }

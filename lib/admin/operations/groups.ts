@@ -5,6 +5,7 @@ import type { Int64 } from "../../base/int64.ts";
 import type { TopicPartition } from "../../base/topic_partition.ts";
 import { BrokerRefusal } from "../../network/client/broker_refusal.ts";
 import type { ClusterClient } from "../../network/client/cluster_client.ts";
+import { partitionKey } from "../../partition_state.ts";
 import {
   consumerGroupDescribeRequest,
   consumerGroupDescribeResponse,
@@ -13,6 +14,7 @@ import { type NamedPartitions, readAssignment } from "../../protocol/messages/co
 import { deleteGroupsRequest, deleteGroupsResponse } from "../../protocol/messages/delete_groups.ts";
 import { describeGroupsRequest, describeGroupsResponse } from "../../protocol/messages/describe_groups.ts";
 import { listGroupsRequest, listGroupsResponse } from "../../protocol/messages/list_groups.ts";
+import { offsetCommitRequest, offsetCommitResponse } from "../../protocol/messages/offset_commit.ts";
 import { offsetFetchRequest, offsetFetchResponse } from "../../protocol/messages/offset_fetch.ts";
 import { shareGroupDescribeRequest, shareGroupDescribeResponse } from "../../protocol/messages/share_group_describe.ts";
 import {
@@ -81,7 +83,7 @@ export async function describeGroup(client: ClusterClient, groupId: string): Pro
     { groups: [groupId], includeAuthorizedOperations: false },
     ({ groups }) => groups[0].errorCode,
   );
-  const [{ errorCode, errorMessage, groupState, protocolData, members }] = classic.groups;
+  const [{ errorCode, groupState, protocolData, members }] = classic.groups;
   if (errorCode === ErrorCode.NONE && groupState !== "Dead") {
     return {
       groupId,
@@ -96,7 +98,7 @@ export async function describeGroup(client: ClusterClient, groupId: string): Pro
   const group = await describeSubscribers(client, groupId, "consumer") ??
     await describeSubscribers(client, groupId, "share") ?? await describeStreams(client, groupId);
   if (group === null) {
-    throw new BrokerRefusal(`group ${groupId}`, errorCode || ErrorCode.GROUP_ID_NOT_FOUND, errorMessage && null);
+    throw new BrokerRefusal(`group ${groupId}`, errorCode || ErrorCode.GROUP_ID_NOT_FOUND, null, "Describe");
   }
   return group;
 }
@@ -120,7 +122,7 @@ async function describeWith<Group extends { errorCode: number }>(
   if (group.errorCode === ErrorCode.GROUP_ID_NOT_FOUND || group.errorCode === ErrorCode.UNSUPPORTED_VERSION) {
     return null;
   }
-  throw new BrokerRefusal(`group ${groupId}`, group.errorCode);
+  throw new BrokerRefusal(`group ${groupId}`, group.errorCode, null, "Describe");
 }
 
 async function describeSubscribers(
@@ -227,15 +229,64 @@ async function fetchOffsets(client: ClusterClient, groupId: string, { topics, re
     ({ errorCode, groups }) => groups[0]?.errorCode ?? errorCode,
   );
   const code = reply.groups[0]?.errorCode ?? reply.errorCode;
-  if (code !== ErrorCode.NONE) throw new BrokerRefusal(`group ${groupId}`, code);
+  if (code !== ErrorCode.NONE) throw new BrokerRefusal(`group ${groupId}`, code, null, "Describe");
   const answered = reply.groups[0]?.topics ?? reply.topics;
   return answered.flatMap(({ name, partitions }) =>
     partitions.map((one) => ({ ...one, topic: name, partition: one.partitionIndex }))
   );
 }
 
-/** Deletes a group. Returns null, or why it was refused. */
-export async function deleteGroup(client: ClusterClient, groupId: string): Promise<BrokerRefusal | null> {
+/** Commits offsets of a consumer group without members. Resolves when they are durable. @throws {OffsetsRefused} */
+export async function commitOffsets(
+  client: ClusterClient,
+  groupId: string,
+  offsets: readonly (TopicPartition & { readonly offset: number; readonly metadata?: string })[],
+): Promise<void> {
+  const reply = await client.coordinator(
+    groupId,
+    offsetCommitRequest,
+    offsetCommitResponse,
+    {
+      groupId,
+      memberId: "",
+      topics: [...Map.groupBy(offsets, ({ topic }) => topic)].map(([name, partitions]) => ({
+        name,
+        topicId: "00000000-0000-0000-0000-000000000000",
+        partitions: partitions.map(({ partition, offset, metadata = "" }) => ({
+          partitionIndex: partition,
+          committedOffset: offset,
+          committedMetadata: metadata,
+        })),
+      })),
+    },
+    ({ topics }) => topics[0]?.partitions[0]?.errorCode ?? ErrorCode.NONE,
+  );
+  requireAccepted(groupId, reply.topics);
+}
+
+type RefusedOffset = TopicPartition & { readonly errorCode: number };
+
+/** Some offsets of a request were refused. The others are committed. */
+export class OffsetsRefused extends BrokerRefusal {
+  constructor(groupId: string, readonly refused: readonly RefusedOffset[]) {
+    const more = refused.length > 1 ? ` and ${refused.length - 1} more` : "";
+    super(`${partitionKey(refused[0])}${more} of group ${groupId}`, refused[0].errorCode, null, "Read");
+  }
+}
+
+/** @throws {OffsetsRefused} */
+export function requireAccepted(
+  groupId: string,
+  topics: readonly { name: string; partitions: readonly { partitionIndex: number; errorCode: number }[] }[],
+): void {
+  const refused = topics.flatMap(({ name: topic, partitions }) =>
+    partitions.flatMap(({ partitionIndex: partition, errorCode }) => errorCode ? { topic, partition, errorCode } : [])
+  );
+  if (refused.length > 0) throw new OffsetsRefused(groupId, refused);
+}
+
+/** @throws {BrokerRefusal} */
+export async function deleteGroup(client: ClusterClient, groupId: string): Promise<void> {
   const { results } = await client.coordinator(
     groupId,
     deleteGroupsRequest,
@@ -244,7 +295,7 @@ export async function deleteGroup(client: ClusterClient, groupId: string): Promi
     ({ results }) => results[0].errorCode,
   );
   const { errorCode } = results[0];
-  return errorCode === ErrorCode.NONE ? null : new BrokerRefusal(`group ${groupId}`, errorCode);
+  if (errorCode !== ErrorCode.NONE) throw new BrokerRefusal(`group ${groupId}`, errorCode, null, "Delete");
 }
 
 function sorted<Key extends TopicPartition>(keys: readonly Key[]): Key[] {

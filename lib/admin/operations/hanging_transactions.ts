@@ -45,7 +45,7 @@ async function assertSeesAll(client: ClusterClient): Promise<void> {
   await describeTransaction(client, systemRandom.uuid()).catch((error) => {
     if (!(error instanceof BrokerRefusal)) throw error;
     if (error.code === ErrorCode.TRANSACTIONAL_ID_NOT_FOUND) return;
-    throw new BrokerRefusal("all transactional ids", error.code);
+    throw new BrokerRefusal("all transactional ids", error.code, null, "Describe");
   });
 }
 
@@ -95,5 +95,5 @@ export async function abortHanging(client: ClusterClient, key: TopicPartition, s
     });
     const code = reply.markers[0]?.topics[0]?.partitions[0]?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
     return [{ key, errorCode: code }];
-  });
+  }, "Alter");
 }

@@ -6,7 +6,7 @@ import { counted } from "../../base/counted.ts";
 import { ErrorCode, errorName } from "../../base/errors.ts";
 import { brokerRows, stateOfBroker } from "../../cluster/membership/cluster_report.ts";
 import { brokerIdOf } from "../../cluster/membership/worker_ids.ts";
-import { BrokerRefusal } from "../../network/client/broker_refusal.ts";
+import { BrokerRefusal, isDenial } from "../../network/client/broker_refusal.ts";
 import { ClusterClient } from "../../network/client/cluster_client.ts";
 import { describeHealthRequest, describeHealthResponse } from "../../protocol/messages/operations.ts";
 import type { InputOf } from "../../protocol/schema.ts";
@@ -149,14 +149,24 @@ export async function clusterHealth(client: ClusterClient) {
 }
 
 /** Returns the status of the backups. Its problems include the remote reads that fail on any broker. */
-export async function backupHealth(client: ClusterClient, { assesses = false } = {}) {
-  const status = await backupStatus(client, { assesses });
+export async function backupHealth(client: ClusterClient) {
+  const status = await backupStatus(client, { assesses: true });
   const nodeIds = status.url === null && status.neededUrls.length === 0 ? [] : await client.nodeIds();
-  const answers = await Promise.all(nodeIds.map((nodeId) => nullIfUnreachable(describeHealth(client, nodeId))));
+  const answers = await Promise.all(
+    nodeIds.map((nodeId) =>
+      nullIfUnreachable(describeHealth(client, nodeId)).catch((error) => isDenial(error) ? null : Promise.reject(error))
+    ),
+  );
   const failing = answers.flatMap((answer) => answer?.problems ?? []).filter(({ check }) =>
     check === "store" || check === "backup"
   );
-  return { ...status, problems: [...status.problems, ...failing.map(({ text }) => text)] };
+  const notes = answers.includes(null)
+    ? [
+      "Not all brokers were asked whether their remote reads fail: that needs a response, and DescribeConfigs on the cluster.",
+    ]
+    : [];
+  const problems = [...status.problems, ...failing.map(({ text }) => text)];
+  return { ...status, problems, notes: [...status.notes, ...notes] };
 }
 
 async function backupReasons(client: ClusterClient): Promise<Pick<HealthReason, "verdict" | "text">[]> {

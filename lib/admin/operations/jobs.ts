@@ -1,7 +1,7 @@
 /** Runs long work on a broker; see `lib/broker/backup/snapshots/jobs.ts`. */
 
 import { ErrorCode } from "../../base/errors.ts";
-import { BrokerRefusal } from "../../network/client/broker_refusal.ts";
+import { BrokerRefusal, type Permission } from "../../network/client/broker_refusal.ts";
 import { ClusterClient } from "../../network/client/cluster_client.ts";
 import { describeJobRequest, describeJobResponse } from "../../protocol/messages/snapshots.ts";
 import type { Message } from "../../protocol/schema.ts";
@@ -18,8 +18,8 @@ export interface JobOptions {
 }
 
 /** Returns a response without an error. @throws {BrokerRefusal} */
-export function requireSuccess<Reply extends Outcome>(subject: string, reply: Reply): Reply {
-  if (reply.errorCode !== ErrorCode.NONE) throw new BrokerRefusal(subject, reply.errorCode, reply.errorMessage);
+export function requireSuccess<Reply extends Outcome>(subject: string, reply: Reply, needs?: Permission): Reply {
+  if (reply.errorCode !== ErrorCode.NONE) throw new BrokerRefusal(subject, reply.errorCode, reply.errorMessage, needs);
   return reply;
 }
 

@@ -140,5 +140,6 @@ export async function forgetBroker(client: ClusterClient, brokerId: number): Pro
   requireSuccess(
     `broker ${brokerId}`,
     await client.any(unregisterBrokerRequest, unregisterBrokerResponse, { brokerId }),
+    "Alter",
   );
 }

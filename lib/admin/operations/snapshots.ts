@@ -1,6 +1,8 @@
 /** Snapshots, deleted topics, clones and restores. Every function throws `BrokerRefusal` or `CommandFailure`. */
 
 import type { RetentionReport } from "../../backup/restored_settings.ts";
+import { counted } from "../../base/counted.ts";
+import { tableLines, timeText } from "../../base/text_table.ts";
 import type { Progress } from "../../broker/backup/snapshots/jobs.ts";
 import type { CloneReport } from "../../broker/backup/snapshots/topic_recovery.ts";
 import { ClusterClient } from "../../network/client/cluster_client.ts";
@@ -41,6 +43,12 @@ export async function listSnapshots(client: ClusterClient): Promise<ListedSnapsh
   return requireSuccess("snapshots", await client.any(listSnapshotsRequest, listSnapshotsResponse, {})).snapshots;
 }
 
+/** Says which topics a snapshot has. */
+export function snapshotContent({ isOfCluster, topics }: ListedSnapshot): string {
+  if (isOfCluster) return `the cluster with ${counted(topics.length, "topic")}`;
+  return topics.length > 0 && topics.length <= 3 ? topics.join(", ") : counted(topics.length, "topic");
+}
+
 export async function createSnapshot(
   client: ClusterClient,
   params: Order<typeof createSnapshotRequest>,
@@ -74,6 +82,13 @@ export async function snapshotSchedule(client: ClusterClient) {
 export async function listDeletedTopics(client: ClusterClient) {
   return requireSuccess("deleted topics", await client.any(listDeletedTopicsRequest, listDeletedTopicsResponse, {}))
     .topics;
+}
+
+export function deletedTopicLines(all: Awaited<ReturnType<typeof listDeletedTopics>>): string[] {
+  return tableLines(
+    ["TOPIC", "#PARTITIONS", "DELETED", "KEPT UNTIL", "ID"],
+    all.map((one) => [one.name, one.partitionCount, timeText(one.deletedMs), timeText(one.expiresMs), one.topicId]),
+  );
 }
 
 /** Resolves to the number of deleted topics that were purged. */

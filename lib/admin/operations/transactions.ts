@@ -12,7 +12,6 @@ import {
   describeTransactionsRequest,
   describeTransactionsResponse,
 } from "../../protocol/messages/describe_transactions.ts";
-import { initProducerIdRequest, initProducerIdResponse } from "../../protocol/messages/init_producer_id.ts";
 import { listTransactionsRequest, listTransactionsResponse } from "../../protocol/messages/list_transactions.ts";
 
 export interface ListedTransaction {
@@ -90,7 +89,9 @@ export async function describeTransaction(client: ClusterClient, id: string): Pr
     "transactional id",
   );
   const [found] = reply.transactionStates;
-  if (found.errorCode !== ErrorCode.NONE) throw new BrokerRefusal(`transactional id ${id}`, found.errorCode);
+  if (found.errorCode !== ErrorCode.NONE) {
+    throw new BrokerRefusal(`transactional id ${id}`, found.errorCode, null, "Describe");
+  }
   return {
     transactionalId: id,
     state: found.transactionState,
@@ -129,24 +130,7 @@ export async function activeProducers(
         return { key: keysOf(led, topic).get(partition)!, errorCode };
       })
     );
-  });
+  }, "Read");
   // Brokers answer in any order.
   return producers.sort((a, b) => a.topic.localeCompare(b.topic) || a.partition - b.partition);
-}
-
-/** Fences the producer with InitProducerId, which aborts its open transaction. @throws {CommandFailure} if it has none */
-export async function fenceProducer(client: ClusterClient, id: string): Promise<void> {
-  const { timeoutMs, state } = await describeTransaction(client, id);
-  if (state !== "Ongoing" && state !== "PrepareAbort") {
-    throw new CommandFailure(`${id} has nothing to abort: it is ${state}`);
-  }
-  const { errorCode } = await client.coordinator(
-    id,
-    initProducerIdRequest,
-    initProducerIdResponse,
-    { transactionalId: id, transactionTimeoutMs: timeoutMs },
-    ({ errorCode }) => errorCode,
-    "transactional id",
-  );
-  if (errorCode !== ErrorCode.NONE) throw new BrokerRefusal(`transactional id ${id}`, errorCode);
 }

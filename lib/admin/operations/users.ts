@@ -31,17 +31,24 @@ import type { StateOptions } from "../../volume/state/state_file.ts";
 /** The users of a cluster, through its brokers or on its volume. */
 export interface Users {
   readonly mechanisms: ReadonlyMap<string, readonly ScramMechanism[]>;
+  /** Also knows the users of the setting `sasl.users`, if it can ask a broker. */
+  has(name: string): Promise<boolean>;
   /** Sets a credential durably, or removes it. */
   alter(name: string, mechanism: ScramMechanism, password: SaltedPassword | null): Promise<void>;
 }
 
-/** Sets a password for all SCRAM mechanisms. @throws {UsageError | CommandFailure} */
-export async function storePassword(users: Users, user: string, password: string): Promise<void> {
+/** @throws {UsageError} */
+function requireUsablePassword(password: string): void {
   if (password === "") throw new UsageError(["the password is empty"]);
   if (isUsualPlaceholder(password)) throw new UsageError(["the password is a placeholder that was not filled in"]);
   if (saslPrep(password) !== password) {
     throw new UsageError(["the password has characters that only some clients normalize (SASLprep); choose another"]);
   }
+}
+
+/** Sets a password for all SCRAM mechanisms. @throws {UsageError | CommandFailure} */
+export async function storePassword(users: Pick<Users, "alter">, user: string, password: string): Promise<void> {
+  requireUsablePassword(password);
   for (const mechanism of scramMechanismNames) {
     await users.alter(user, mechanism, await saltPassword(mechanism, password));
   }
@@ -55,7 +62,7 @@ export async function servedUsers(client: ClusterClient): Promise<Users> {
     // Like null, this asks for all users. But Kafka never answers null if the caller is not authorized.
     { users: [] },
   );
-  if (errorCode !== ErrorCode.NONE) throw new BrokerRefusal("users", errorCode);
+  if (errorCode !== ErrorCode.NONE) throw new BrokerRefusal("users", errorCode, null, "Describe");
   return {
     mechanisms: new Map(
       results.map(({ user, credentialInfos }) => [
@@ -63,6 +70,15 @@ export async function servedUsers(client: ClusterClient): Promise<Users> {
         credentialInfos.flatMap(({ mechanism }) => scramMechanismOf(mechanism) ?? []),
       ]),
     ),
+    async has(name) {
+      const request = { users: [{ name }] };
+      const reply = await client.any(
+        describeUserScramCredentialsRequest,
+        describeUserScramCredentialsResponse,
+        request,
+      );
+      return reply.results[0]?.errorCode === ErrorCode.NONE;
+    },
     async alter(name, mechanism, password) {
       const item = { name, mechanism: scramMechanisms[mechanism].code };
       const { results: [result] } = await client.any(
@@ -74,7 +90,7 @@ export async function servedUsers(client: ClusterClient): Promise<Users> {
         },
       );
       if (result.errorCode !== ErrorCode.NONE) {
-        throw new BrokerRefusal(`user ${name}`, result.errorCode, result.errorMessage);
+        throw new BrokerRefusal(`user ${name}`, result.errorCode, result.errorMessage, "Alter");
       }
     },
   };
@@ -88,6 +104,7 @@ export async function storedUsers(state: StateOptions): Promise<Users> {
     mechanisms: new Map(
       store.names().map((name) => [name, scramMechanismNames.filter((one) => store.credential(name, one))]),
     ),
+    has: (name) => Promise.resolve(store.names().includes(name)),
     async alter(name, mechanism, password) {
       await makeDurableFolder(state.disk, clusterFolderOf(state.dataFolder));
       const refusal = await store.alter(

@@ -21,6 +21,13 @@ const cache = {
   length: 0,
 };
 
+export interface Decoded {
+  readonly type: SchemaType;
+  readonly json: string;
+  /** Decodes again, with all numbers as numbers. */
+  typedJson(): string;
+}
+
 /** Decodes for one user, one record at a time. */
 export class RecordDecoder {
   readonly #failures = new Map<string, { readonly error: unknown; readonly atMs: number }>();
@@ -28,14 +35,14 @@ export class RecordDecoder {
   constructor(private readonly registry: RegistryClient, private readonly clock: Clock) {}
 
   /** Returns null at once if the data names no schema. Rejects if the data cannot be decoded. */
-  decode(record: ReadRecord, part: RecordPart): Promise<{ type: SchemaType; json: string }> | null {
+  decode(record: ReadRecord, part: RecordPart): Promise<Decoded> | null {
     const bytes = record[part];
     const header = record.headers.findLast(({ key }) => key === schemaHeaderOf(part))?.value;
     const named = bytes && splitSchemaId(header ?? bytes);
     if (!named?.id) return null;
     const data = header ? concatenate([named.rest, bytes!]) : named.rest;
     return this.#schemaOf(named.id, `${record.topic}-${part}`)
-      .then(({ type, schema }) => ({ type, json: schema.decode(data) }))
+      .then(({ type, schema }) => ({ type, json: schema.decode(data), typedJson: () => schema.decode(data, "typed") }))
       .catch((cause) => Promise.reject(new Error(`cannot decode with schema ${named.id}`, { cause })));
   }
 

@@ -2,17 +2,40 @@
 
 import { ErrorCode, errorName, KafkaError } from "../../base/errors.ts";
 
+/** The ACL operation that a request needs. */
+export type Permission =
+  | "Describe"
+  | "Read"
+  | "Write"
+  | "Create"
+  | "Delete"
+  | "Alter"
+  | `${"Describe" | "Alter"}Configs`;
+
 /** The message names `what` was refused, and gives the broker's reason or else explains the code. */
 export class BrokerRefusal extends KafkaError {
-  constructor(what: string, errorCode: number, message: string | null = null) {
-    const why = message ?? sentences[errorCode] ?? errorName(errorCode);
+  /** @param needs named if the code is a denial, since Kafka's protocol does not say what is missing */
+  constructor(what: string, errorCode: number, message: string | null = null, needs?: Permission) {
+    const resource = deniedResources[errorCode];
+    const why = resource && needs
+      ? `this needs the permission ${needs} on the ${resource}`
+      : message ?? sentences[errorCode] ?? errorName(errorCode);
     const text = why.startsWith(`${what} `) ? why : `${what}: ${why}`;
-    const isDenial = errorName(errorCode).endsWith("_AUTHORIZATION_FAILED");
-    super(errorCode as ErrorCode, isDenial ? `${text.replace(/\.$/, "")}; ${DENIAL_ADVICE}` : text);
+    super(errorCode as ErrorCode, resource ? `${text.replace(/\.$/, "")}; grant it with kaas acls allow` : text);
   }
 }
 
-const DENIAL_ADVICE = "find the missing permission in the broker's log, and grant it with kaas acls allow";
+/** Returns whether an error says that the user lacks a permission. */
+export function isDenial(error: unknown): boolean {
+  return error instanceof BrokerRefusal && error.code in deniedResources;
+}
+
+const deniedResources: Readonly<Record<number, string>> = {
+  [ErrorCode.TOPIC_AUTHORIZATION_FAILED]: "topic",
+  [ErrorCode.GROUP_AUTHORIZATION_FAILED]: "group",
+  [ErrorCode.CLUSTER_AUTHORIZATION_FAILED]: "cluster",
+  [ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED]: "transactional ID",
+};
 
 const sentences: Readonly<Record<number, string>> = {
   [ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]: "there is no such topic or partition",
@@ -23,6 +46,4 @@ const sentences: Readonly<Record<number, string>> = {
   [ErrorCode.UNKNOWN_MEMBER_ID]: "the group has members; stop them first",
   [ErrorCode.OFFSET_OUT_OF_RANGE]: "the offset is not in the log",
   [ErrorCode.POLICY_VIOLATION]: "the topic's settings forbid it",
-  [ErrorCode.CLUSTER_AUTHORIZATION_FAILED]:
-    "this user lacks a permission on the cluster (CLUSTER_AUTHORIZATION_FAILED)",
 };

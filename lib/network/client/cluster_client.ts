@@ -143,7 +143,9 @@ export class ClusterClient {
         coordinatorKeys: [key],
       });
       const { errorCode, errorMessage, host, port } = found.coordinators[0] ?? found;
-      if (errorCode !== ErrorCode.NONE) throw new BrokerRefusal(`coordinator of ${of} ${key}`, errorCode, errorMessage);
+      if (errorCode !== ErrorCode.NONE) {
+        throw new BrokerRefusal(`coordinator of ${of} ${key}`, errorCode, errorMessage, "Describe");
+      }
       const connection = await this.#connect({ host, port });
       const reply = await connection.call(request, response, value, this.options);
       const code = codeOf(reply);
@@ -206,6 +208,7 @@ export class ClusterClient {
   }
 }
 
-function isMoving(code: number): boolean {
+/** Returns whether an error code may go away once a leader or coordinator has moved. */
+export function isMoving(code: number): boolean {
   return isRetriable(code) && code !== ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
 }

@@ -7,7 +7,7 @@ import type { TopicPartition } from "../../base/topic_partition.ts";
 import { partitionKey } from "../../partition_state.ts";
 import type { metadataResponse } from "../../protocol/messages/metadata.ts";
 import type { Message, ValueOf } from "../../protocol/schema.ts";
-import { BrokerRefusal } from "./broker_refusal.ts";
+import { BrokerRefusal, type Permission } from "./broker_refusal.ts";
 
 /** A way to reach the brokers of a cluster. Requests carry both topic names and ids, so any recent version will do. */
 export interface Brokers {
@@ -81,6 +81,7 @@ export class Leaders {
   async ask<Key extends TopicPartition>(
     keys: readonly Key[],
     ask: (nodeId: number, led: readonly LeaderPartitions<Key>[]) => Promise<readonly PartitionResponse<Key>[]>,
+    needs?: Permission,
   ): Promise<void> {
     const names = [...new Set(keys.map(({ topic }) => topic))];
     if (keys.some(({ topic, partition }) => !this.#topics.get(topic)?.leaders.has(partition))) {
@@ -95,7 +96,7 @@ export class Leaders {
           if (nodeId < 0) throw new BrokerRefusal(partitionKey(led[0]), ErrorCode.LEADER_NOT_AVAILABLE);
           for (const { key, errorCode, errorMessage } of await ask(nodeId, this.#byTopic(led))) {
             if (errorCode !== ErrorCode.NONE) {
-              failures.set(key, new BrokerRefusal(partitionKey(key), errorCode, errorMessage));
+              failures.set(key, new BrokerRefusal(partitionKey(key), errorCode, errorMessage, needs));
             }
           }
         } catch (error) {
@@ -140,7 +141,7 @@ export class Leaders {
       if (errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION) {
         throw new KafkaError(errorCode, `there is no topic ${name}`);
       }
-      if (errorCode !== ErrorCode.NONE) throw new BrokerRefusal(`topic ${name}`, errorCode);
+      if (errorCode !== ErrorCode.NONE) throw new BrokerRefusal(`topic ${name}`, errorCode, null, "Describe");
       // Offsets and sequence numbers mean nothing in another topic of the same name.
       if ((this.#topics.get(name!)?.topicId ?? topicId) !== topicId) {
         throw new KafkaError(ErrorCode.UNKNOWN_TOPIC_ID, `topic ${name} was deleted and created again`);

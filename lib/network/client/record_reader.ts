@@ -164,7 +164,7 @@ export class RecordReader {
           return [];
         })
       );
-    });
+    }, "Read");
     await this.#skipDeleted(overtaken);
     this.#isIdle = fetched.size === 0;
     const served = open.filter((range) => fetched.has(range));

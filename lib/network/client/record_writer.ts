@@ -92,8 +92,10 @@ export class RecordWriter {
       const request = { transactionalId: null, transactionTimeoutMs: -1 };
       const reply = await this.leaders.brokers.node(nodeId, initProducerIdRequest, initProducerIdResponse, request);
       producer = { producerId: reply.producerId, producerEpoch: reply.producerEpoch, sequences: [] };
-      return [{ key, errorCode: reply.errorCode }];
-    });
+      // The broker blames the cluster if the user may write to no topic at all.
+      const isDenied = reply.errorCode === ErrorCode.CLUSTER_AUTHORIZATION_FAILED;
+      return [{ key, errorCode: isDenied ? ErrorCode.TOPIC_AUTHORIZATION_FAILED : reply.errorCode }];
+    }, "Write");
     return producer!;
   }
 
@@ -127,6 +129,6 @@ export class RecordWriter {
         else return [{ key, errorCode, errorMessage }];
         return [];
       });
-    });
+    }, "Write");
   }
 }

@@ -36,6 +36,15 @@ export function isExactAs(type: "float" | "double", text: string): boolean {
     .some((one) => one?.digits === given.digits && one.exponent === given.exponent);
 }
 
+/** Returns the number with the fewest digits that is stored as this float: 0.1 for 0.10000000149011612. */
+export function shortestFloat(value: number): number {
+  for (let digits = 1; digits < 9; digits++) {
+    const short = Number(value.toPrecision(digits));
+    if (Math.fround(short) === value) return short;
+  }
+  return Number(value.toPrecision(9));
+}
+
 /** Returns whether a JSON text may have an integer that shares its double with other integers. */
 export function mayHaveLongNumbers(json: string): boolean {
   return /\d{16}|\de\+?\d\d/i.test(json);

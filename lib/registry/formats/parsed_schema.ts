@@ -21,6 +21,9 @@ export type TextForm = "plain" | "normalized" | "resolved" | "serialized" | "pad
 /** Distinguishes a serialized descriptor from the text of a Protobuf schema. */
 export const BASE64 = /^[A-Za-z\d+/]+=*$/;
 
+/** For comparisons, `typed` has numbers where `portable` has strings: for Avro's decimals and Protobuf's 64-bit integers. */
+export type JsonForm = "portable" | "typed";
+
 /** A valid schema. Methods throw {@link SchemaError}. */
 export interface ParsedSchema {
   /** The names by which RecordNameStrategy knows the schema's records. */
@@ -36,7 +39,7 @@ export interface ParsedSchema {
   /** Returns why this schema cannot read all data of `writer`, each as `FIELD: REASON`. */
   problemsReading(writer: this): readonly string[];
   /** Converts the bytes after a record's schema ID to JSON. */
-  decode(data: Uint8Array): string;
+  decode(data: Uint8Array, form?: JsonForm): string;
   /** The reverse of {@link decode}. Refuses a value that it cannot keep exactly. `message` selects a Protobuf message other than the first. */
   encode(json: string, message?: string): Uint8Array;
 }

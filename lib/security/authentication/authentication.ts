@@ -146,10 +146,19 @@ export class Authentication {
   }
 
   /** Like {@link httpPrincipal}. The proof also says how long a session may last. Only these listeners count. */
-  async httpLogin(authorization: string, clientHost: string, listeners = this.#securities): Promise<LoginProof | null> {
+  async httpLogin(
+    authorization: string,
+    clientHost: string,
+    listeners = this.#securities,
+    colonsInName = 0,
+  ): Promise<LoginProof | null> {
     const { audit, clock, config, reportLimit } = this.options;
     try {
-      return await runAsClient(clientHost, () => this.#httpProof(authorization, clientHost, listeners), reportLimit);
+      return await runAsClient(
+        clientHost,
+        () => this.#httpProof(authorization, clientHost, listeners, colonsInName),
+        reportLimit,
+      );
     } catch (error) {
       if (!(error instanceof LoginFailure)) throw error;
       audit.denied("authentication failed", { clientHost }, {
@@ -166,6 +175,7 @@ export class Authentication {
     authorization: string,
     clientHost: string,
     listeners: readonly ListenerSecurity[],
+    colonsInName: number,
   ): Promise<LoginProof> {
     const [, scheme = "", value] = /^(basic|bearer) +([\w.~+/-]+=*)$/i.exec(authorization) ?? [];
     if (scheme.toLowerCase() === "bearer") {
@@ -176,8 +186,11 @@ export class Authentication {
         },
       );
     }
-    const [, name, password] = /^([^:]+):(.+)$/s.exec(fromBase64(value ?? "").toString()) ?? [];
-    if (name === undefined) throw new LoginFailure("malformed Authorization header");
+    // The scheme itself ends the name at the first colon, but Kafka's names may have more.
+    const parts = fromBase64(value ?? "").toString().split(":");
+    const name = parts.splice(0, colonsInName + 1).join(":");
+    const password = parts.join(":");
+    if (name === "" || password === "") throw new LoginFailure("malformed Authorization header");
     const configured = listeners.flatMap((security) => configuredPasswords(security, name));
     // Accept only the stored credentials that a Kafka listener would: all with PLAIN, else those of enabled mechanisms.
     const enabled = [...listeners.flatMap(({ mechanisms }) => mechanisms), ...this.options.brokerMechanisms?.() ?? []];

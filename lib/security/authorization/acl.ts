@@ -59,6 +59,18 @@ export function operationBits(...operations: AclOperation[]): number {
   return operations.reduce((set, operation) => set | 1 << operationCodes[operation], 0);
 }
 
+const COMMON = operationBits("Describe", "DescribeConfigs", "AlterConfigs");
+
+/** The operations that requests need on each type of resource. */
+export const supportedOperations: Readonly<Record<ResourceKind, number>> = {
+  topic: COMMON | operationBits("Read", "Write", "Create", "Delete", "Alter"),
+  group: COMMON | operationBits("Read", "Delete"),
+  cluster: COMMON | operationBits("Create", "Alter", "ClusterAction", "IdempotentWrite"),
+  transactionalId: operationBits("Describe", "Write", "TwoPhaseCommit"),
+  delegationToken: operationBits("Describe"),
+  user: operationBits("CreateTokens", "DescribeTokens"),
+};
+
 /** Returns the name in a table of codes that `text` spells, ignoring case, `_` and `-`. */
 export function parseCodeName<Name extends string>(codes: Record<Name, number>, text: string): Name | undefined {
   if (Object.hasOwn(codes, text)) return text as Name;

@@ -115,6 +115,8 @@ export class Authorizer {
 
 /** What one caller may do. For the cluster, the resource name can be left out. */
 export class Access {
+  /** The permission that was last denied, in words. */
+  lacked: string | null = null;
   #denials = 0;
 
   constructor(private readonly authorizer: Authorizer, private readonly caller: Caller, private readonly api: string) {}
@@ -183,6 +185,7 @@ export class Access {
   /** Audits a denial. Returns whether the operation goes ahead anyway. */
   #deny(operation: AclOperation, resource: ResourceKind, name: string, isTrial: boolean): boolean {
     const { authorizer: { audit, table }, caller, api } = this;
+    this.lacked = `${operation} on the ${resource}${resource === "cluster" ? "" : ` ${name}`}`;
     if (++this.#denials > AUDITED_PER_REQUEST) {
       audit.deniedAgain(caller);
       return isTrial;

@@ -10,6 +10,8 @@ const executablePath = (Deno.env.get("PATH") ?? "").split(":").map((folder) => `
   fs.existsSync,
 );
 const screenshots = Deno.env.get("KAAS_TEST_SCREENSHOTS");
+/** Not that of the broker. */
+export const TIME_ZONE = "America/New_York";
 const WIDE = { width: 1280, height: 860 };
 const NARROW = { width: 375, height: 740 };
 
@@ -28,11 +30,12 @@ export function browserTest(name: string, test: (tab: Tab, t: Deno.TestContext) 
       executablePath,
       args: ["--disable-gpu", "--disable-quic"],
     });
-    const page = await browser.newPage({
+    const page = await (await browser.newContext({
+      timezoneId: TIME_ZONE,
       viewport: WIDE,
       ignoreHTTPSErrors: true,
       permissions: ["clipboard-read", "clipboard-write"],
-    });
+    })).newPage();
     page.setDefaultTimeout(60_000);
     const faults: string[] = [];
     page.on("pageerror", (error) => faults.push(error.stack ?? error.message));
@@ -85,12 +88,17 @@ export class Tab {
 
   /** Submits the open dialog. It must close, or else show `refusal`. */
   async confirm(refusal?: RegExp): Promise<void> {
-    await this.dialog.locator("[type=submit]").click();
+    await this.dialog.locator("[type=submit][aria-disabled=false]").click();
     if (refusal) {
       await this.sees(refusal, "[role=alert]");
       await this.page.keyboard.press("Escape");
     }
     await this.dialog.waitFor({ state: "detached" });
+  }
+
+  /** Waits until the outcome of a change has this text. */
+  outcome(text: string | RegExp): Promise<void> {
+    return this.sees(text, ".notices");
   }
 
   /** Opens a dialog, fills it in and confirms it. */
@@ -102,7 +110,7 @@ export class Tab {
 
   async download(button: Locator): Promise<string> {
     const [file] = await Promise.all([this.page.waitForEvent("download"), button.click()]);
-    return await Deno.readTextFile(await file.path());
+    return `${fs.readFileSync(await file.path())}`;
   }
 
   /** Checks accessibility and overflow: narrow in the dark theme, and wide in the light one. */

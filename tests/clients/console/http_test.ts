@@ -114,36 +114,45 @@ Deno.test("The console's server", async (t) => {
     flags: ["--console-host", "console.example", "--console-mode", "read-only"],
   });
   await broker.admin("topics create orders --partitions 3");
-  const follow = () => broker.post("search", searchOf({ from: "live" }));
   await t.step("refuses other sites and unknown host names", () => refusals(broker));
   await t.step("pages through a search without gaps or repetitions", () => searches(broker));
   await t.step("limits work on huge records, and filters on 64-bit numbers exactly", () => hostileRecords(broker));
   await t.step("reports only the first invalid item of a list", async () => {
     const { error } = await broker.search({ rest: Array(5000).fill({}) });
-    assert.match(error!, /^.*\n.*at rest\[0\]\.partition$/);
+    assert.equal(error, "this value of partition is not possible");
   });
   await t.step("searches many partitions in steps", async () => {
     await broker.admin("topics create wide --partitions 101");
     await broker.write("wide", [0, 100].map((partition) => ({ partition })));
     assert.equal((await broker.search({ topic: "wide" })).messages.length, 2);
   });
-  await t.step("counts the records that a live search skips when they arrive too fast", async () => {
-    const events = (await broker.post("search", searchOf({ from: "live", topic: "wide" }))).body!;
-    let text = "";
-    let isWritten = false;
-    const skipped = () => Number(/(\d+)\}\n\n$/.exec(text)?.[1]);
-    const counted = () => text.split('"offset"').length - 1 + skipped();
-    for await (const more of events.pipeThrough(new TextDecoderStream())) {
-      text += more;
-      // The second event says that all partitions are followed.
-      if (!isWritten && text.split("data: ").length > 2) {
-        await broker.write("wide", orders(0, 300).map((one) => ({ ...one, partition: 0 })));
-        isWritten = true;
-      }
-      if (counted() >= 300) break;
-    }
-    assert.equal(counted(), 300);
-    assert.ok(skipped() > 0);
+  await t.step("follows a topic with its newest messages, and says which offsets it has left out", async () => {
+    const step = async (after) =>
+      (await broker.call("search", searchOf({ from: "live", topic: "wide", limit: 200, after }))).body;
+    const first = await step(undefined);
+    assert.deepEqual([first.messages, first.rest], [[], []]);
+    await broker.write("wide", orders(0, 60).map((one) => ({ ...one, partition: 0 })));
+    const second = await step(first.scope);
+    assert.deepEqual([second.messages.length, second.rest], [60, []]);
+    await broker.write("wide", orders(0, 300).map((one) => ({ ...one, partition: 0 })));
+    const third = await step(second.scope);
+    assert.deepEqual([third.messages[0].offset, third.messages.length], [360, 200]);
+    assert.deepEqual(third.rest, [{ partition: 0, start: 61, end: 161 }]);
+  });
+  await t.step("finds the newest matches first, also if another partition has many older ones", async () => {
+    await broker.admin("topics create aged --partitions 2");
+    const at = (partition, value, count, ageMs) =>
+      Array.from({ length: count }, (_, n) => ({ partition, value, timestamp: Date.now() - ageMs + n }));
+    await broker.write("aged", [
+      ...at(0, "hit old", 200, 1e7),
+      ...at(1, "hit new", 10, 1e5),
+      ...at(1, "miss", 3000, 5e4),
+    ]);
+    const { messages } = await broker.search({ topic: "aged", from: "newest", filter: "hit" });
+    assert.deepEqual(messages.map(({ value }) => value.text), [
+      ...Array(10).fill("hit new"),
+      ...Array(40).fill("hit old"),
+    ]);
   });
   await t.step("changes nothing when it is read-only", async () => {
     const contract = await Deno.readTextFile(new URL("../../../lib/admin/console/api.ts", import.meta.url));
@@ -151,22 +160,21 @@ Deno.test("The console's server", async (t) => {
       assert.deepEqual(await broker.call(name), { status: 403, body: { error: "this console is read-only" } }, name);
     }
   });
-  await t.step("shell-quotes a record's key and value in the kcat command that it suggests", async () => {
-    const text = `'; echo "$(id)" \`id\` \\n %s '`;
-    await broker.write("orders", [{ key: text, value: text }]);
-    const line = produceLine([], "orders", (await broker.search({ filter: "echo" })).messages[0]);
-    const { stdout } = await new Deno.Command("sh", { args: ["-c", `kcat() { cat; printf %s "$5"; }; ${line}`] })
-      .output();
-    assert.equal(new TextDecoder().decode(stdout), `${text}\n${text}`);
-  });
-  await t.step("limits searches, and ends those that nobody reads", async () => {
-    const responses = await Array.fromAsync({ length: 17 }, follow);
-    assert.deepEqual(new Set(responses.map(({ status }) => status)), new Set([200, 503]));
-    await Promise.all(responses.map(({ body }) => body!.cancel()));
-    await until(
-      async () => (await (await broker.post("search", searchOf({}))).text()).includes("scanned"),
-      "a free place",
+  await t.step("suggests a kcat command that writes the same value in sh, zsh and fish, or none", async () => {
+    const text = `a\\'; echo RAN # "$(id)" \`id\` %s ü`;
+    await broker.write("orders", [{ key: "a key", value: text, partition: 0 }, {
+      key: text,
+      value: "echo",
+      partition: 0,
+    }]);
+    const [line, ofKey] = (await broker.search({ filter: "echo" })).messages.map((one) =>
+      produceLine([], "orders", one)
     );
+    assert.equal(ofKey, null);
+    for (const shell of ["sh", "zsh", "fish"]) {
+      const script = line!.replace("kcat", `sh -c 'cat; printf %s "$5"' kcat`);
+      assert.equal(`${execFileSync(shell, ["-c", script])}`, `${text}a key`, shell);
+    }
   });
   await t.step("never keeps a broker from starting", async () => {
     await using moved = await startServed();
@@ -178,11 +186,9 @@ Deno.test("The console's server", async (t) => {
     assert.deepEqual([blocked.url, off.url], ["", ""]);
   });
   await t.step("does not keep a broker from stopping while requests are open", async () => {
-    const following = (await follow()).text().catch(() => {});
     using stalled = await Deno.connect({ hostname: "127.0.0.1", port: Number(new URL(broker.url).port) });
     await stalled.write(new TextEncoder().encode("POST /api/topics HTTP/1.1\r\n"));
     assert.equal(await broker.terminate(), 0);
-    await following;
     assert.doesNotMatch(broker.logs(), /"error"/);
   });
 });

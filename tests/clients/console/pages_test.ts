@@ -11,7 +11,7 @@ import {
   consumerGroupHeartbeatResponse,
 } from "../../../lib/protocol/messages/consumer_group_heartbeat.ts";
 import { until } from "../../support/processes/broker_process.ts";
-import { browserTest, type Tab } from "./browser.ts";
+import { browserTest, type Tab, TIME_ZONE } from "./browser.ts";
 import { orders, type Served, startServed } from "./served.ts";
 
 const MARKUP = `<img src=x onerror="document.title='owned'"><script>alert(1)</script>`;
@@ -38,16 +38,16 @@ async function topics(tab: Tab, broker: Served) {
     Name: "notes",
     Partitions: "2",
     Keep: "1 day",
-    "More settings": "segment.ms=2h",
+    "Other settings": "segment.ms = 2h",
   });
   await tab.sees("Keeps 1 day");
   await tab.act("Add partitions", { "New total": "3" });
   await tab.go("Settings");
-  await tab.act("Edit retention.ms", { Value: "2d" });
-  await tab.sees("Keeps 2 days");
+  await tab.act("Edit retention.ms", { Value: "60h" });
+  await tab.sees("Keeps 60 hours");
   await tab.inspect("settings");
   await tab.act("Edit segment.ms", { "Use the default instead": true });
-  const changed = /3 partitions.*\n {2}retention.ms=172800000\n\n/;
+  const changed = /3 partitions.*\n {2}retention.ms=216000000\n\n/;
   await until(async () => changed.test(await broker.admin("topics describe notes")), "the changes");
   await tab.act("Produce a message", { Key: "k", Value: "hello", Headers: "a=b", Partition: "2" });
   await tab.go("Partitions");
@@ -61,7 +61,10 @@ async function topics(tab: Tab, broker: Served) {
   await tab.act("Delete notes", { "Type the topic's name": "notes" });
   assert.doesNotMatch(await broker.admin("topics list"), /notes/);
   await tab.sees(/^orders24.*KiB.*Keeps about .* at the current rate/, "tr");
-  assert.match(await tab.download(tab.button("Export topics as CSV")), /^"Topic","Partitions",.*\r\n"clicks",12,/);
+  assert.match(
+    await tab.download(tab.button("Export topics as CSV")),
+    /^\ufeff"Topic","Partitions",.*\r\n"clicks",12,/,
+  );
   await tab.inspect("topics");
 }
 
@@ -90,7 +93,7 @@ async function messages(tab: Tab, broker: Served) {
   await tab.page.keyboard.press("Escape");
   await tab.page.goto(`${broker.url}/#/topics/orders?filterIn=expression&filter=value.id<7`);
   await tab.sees(/^\s*7 messages/, "[role=status]");
-  await tab.submit({ From: "A time", Time: "2200-01-01T00:00", Match: "Key", Filter: "" });
+  await tab.submit({ From: "A time", [`Time in ${TIME_ZONE}`]: "2200-01-01T00:00", Match: "Key", Filter: "" });
   await tab.sees("No messages found");
   await tab.submit({ From: "Live", Filter: "needle" });
   await tab.sees(/following 0 messages, [1-9]\d* searched/);
@@ -136,7 +139,7 @@ async function groups(tab: Tab, broker: Served) {
   await tab.go("Groups", "billing");
   await tab.sees(/billing-1.*orders: 24 partitions/, "tr");
   await tab.button("Reset offsets").click();
-  await tab.sees("Stop the group's members first");
+  await tab.sees("stop them first");
   await tab.button("Close").click();
   await tab.inspect("group");
   await tab.go("Topics", "shipments", "Consumers");
@@ -147,7 +150,7 @@ async function groups(tab: Tab, broker: Served) {
   await tab.go("archive");
   await tab.button("Reset offsets").click();
   await tab.fill({ "Reset to": "The end" });
-  await tab.sees("read 0 messages again, and skip 90");
+  await tab.sees("read 0 records again, and skip 90");
   await tab.inspect("reset");
   assert.match(await broker.admin("groups describe archive"), /lag 90/);
   await tab.confirm();
@@ -238,7 +241,9 @@ browserTest("The console's pages show and manage three brokers under load", asyn
   await t.step("groups show their lag, and are reset after a preview", () => groups(tab, first));
   await t.step("the Volume, Broker and Access pages show usage, configs and the missing authorizer", async () => {
     await tab.go("Volume");
-    await tab.sees(/Used\d+ %.*Full(in \d|not within 10 years).*Broker 2(healthy|slow|nearly full).*\d m?s/);
+    await tab.sees(
+      /Room for records[\d.]+ .iB.*Producers refused(in \d|not within 10 years).*Broker 2(healthy|slow|nearly full).*\d m?s/,
+    );
     await tab.inspect("volume");
     await tab.go("Cluster", "Broker 1");
     await tab.sees(/^node\.id.*1static/, "tr");

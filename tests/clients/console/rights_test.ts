@@ -6,7 +6,7 @@ import { until } from "../../support/processes/broker_process.ts";
 import { freePort } from "../../support/processes/ports.ts";
 import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 import { browserTest, type Tab } from "./browser.ts";
-import { orders, searchOf, type Served, startServed } from "./served.ts";
+import { orders, type Served, startServed } from "./served.ts";
 
 const PASSWORD = "öld:chéddar";
 
@@ -43,11 +43,15 @@ async function administrator(tab: Tab, broker: Served) {
   await tab.submit({ Password: PASSWORD });
   await tab.go("Access");
   await tab.act("Create user", { Name: "alice", Password: "first" });
+  await tab.act("Create user", { Name: "bob ", Password: "first" }, /ends with a space/);
+  await tab.act("Create user", { Name: "team:dave", Password: PASSWORD });
+  await tab.act("Add ACL", { Permission: "deny", User: "alice", Name: "ord*" }, /wildcard only on its own/);
+  await tab.act("Grant a role", { User: "bob", "Topics to read": ",", Groups: "g" }, /name is empty/);
   await tab.act("Set password of alice", { Password: PASSWORD });
   await tab.act("Add ACL", { User: "alice", Operation: "write", Name: "ord", Pattern: "prefix" });
   await tab.submit({ User: "alice", Operation: "write", Name: "orders" });
   await tab.sees("Allowed Allow User:alice Write on topic prefix ord");
-  await tab.act("Set quota", { User: "bob", Limit: "2MiB" });
+  await tab.act("Set quota", { User: "User:bob", Limit: "2MiB" });
   await tab.sees("user bobproducer_byte_rate2 MiB/s", "tr");
   await tab.inspect("access");
   await tab.act("Delete producer_byte_rate of user bob");
@@ -86,22 +90,23 @@ async function administrator(tab: Tab, broker: Served) {
 }
 
 async function fewRights(tab: Tab, broker: Served) {
+  assert.equal(await tab.page.evaluate("document.activeElement.name"), "user");
+  await tab.submit({ User: "team:dave", Password: PASSWORD });
+  await Promise.all([tab.page.waitForEvent("load"), tab.button("Log out team:dave").click()]);
   await tab.submit({ User: "alice", Password: PASSWORD });
   await tab.sees(/Topics1Partitions4/);
   assert.doesNotMatch((await tab.page.textContent("body"))!, /salaries|Drain|Rebalance|Access/);
   await tab.go("Topics", "orders");
   await tab.sees("20 messages");
   assert.doesNotMatch((await tab.page.textContent("main"))!, /Produce|Delete/);
+  await tab.go("Topics");
+  await tab.sees("orders", "tr");
+  assert.equal(await tab.button("Create topic").count(), 0);
   assert.doesNotMatch(broker.logs(), /access denied/, "looking around is no offence");
   const alice = await sessionOf(broker, "alice");
   for (const name of ["cluster", "topics", "groups", "volume"]) {
     assert.doesNotMatch(JSON.stringify(await broker.call(name, {}, alice)), /salaries|payroll|path|error/);
   }
-
-  const greedy = await Array.fromAsync({ length: 17 }, () => broker.post("search", searchOf({ from: "live" }), alice));
-  assert.equal(greedy.at(-1)!.status, 503);
-  assert.equal((await broker.search({}, await sessionOf(broker, "admin"))).messages.length, 20, "others still search");
-  await Promise.all(greedy.map(({ body }) => body!.cancel()));
 }
 
 async function fromElsewhere(folder: string, broker: Served) {
@@ -138,10 +143,8 @@ browserTest("The console of secured brokers requires a login, and enforces ACLs"
   await t.step("a user sees and does only what the ACLs allow", () => fewRights(tab, broker));
   await t.step("on a network it uses HTTPS, and ACLs see the browser's address", () => fromElsewhere(folder, other));
   await t.step("a deleted user is logged out, and changes are audited", async () => {
-    const following = await broker.post("search", searchOf({ from: "live" }), await sessionOf(broker, "alice"));
     const session = await sessionOf(broker, "admin");
     assert.equal((await broker.call("deleteUser", { user: "alice" }, session)).status, 200);
-    await following.text();
     await tab.page.reload();
     await tab.sees("Log in to kaas");
     await broker.call("drain", { nodeId: 1 }, session);

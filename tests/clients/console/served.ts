@@ -1,6 +1,6 @@
 /** Brokers with a console, and ways to use them without a browser. */
 
-import type { Search, SearchEvent } from "../../../lib/admin/console/api.ts";
+import type { Search, SearchStep } from "../../../lib/admin/console/api.ts";
 import { systemRandom } from "../../../lib/base/clock.ts";
 import { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
 import { type NewRecord, RecordWriter } from "../../../lib/network/client/record_writer.ts";
@@ -33,10 +33,17 @@ export async function startServed(options: BrokerOptions = {}) {
       const response = await post(...request);
       return { status: response.status, body: await response.json() };
     },
-    /** Returns the last event. */
-    async search(search: Partial<Search>, headers = {}): Promise<SearchEvent & { error?: string }> {
-      const events = await (await post("search", searchOf(search), headers)).text();
-      return JSON.parse(events.trim().split("\n").at(-1)!.slice("data: ".length));
+    /** Takes steps until it has a page of matches, as the page does. */
+    async search(search: Partial<Search>, headers = {}): Promise<SearchStep & { error?: string }> {
+      const messages = [];
+      for (let { rest } = search;;) {
+        const input = searchOf({ ...search, rest, limit: 50 - messages.length });
+        const step = await (await post("search", input, headers)).json();
+        if (step.error) return step;
+        messages.push(...step.messages);
+        rest = step.rest;
+        if (messages.length === 50 || step.rest.length === 0) return { ...step, messages };
+      }
     },
     async write(topic: string, records: NewRecord[]) {
       const own = client();
@@ -47,7 +54,16 @@ export async function startServed(options: BrokerOptions = {}) {
 }
 
 export function searchOf(given: Partial<Search>): Search {
-  return { topic: "orders", partition: null, from: "oldest", at: 0, filterIn: "anywhere", filter: "", ...given };
+  return {
+    topic: "orders",
+    partition: null,
+    from: "oldest",
+    at: 0,
+    filterIn: "anywhere",
+    filter: "",
+    limit: 50,
+    ...given,
+  };
 }
 
 /** Returns the orders with these numbers. */

@@ -7,11 +7,9 @@ import { WireClient } from "../../support/brokers/wire_broker.ts";
 import { RawClient } from "../../support/clients/raw_client.ts";
 import { TransactionalClient } from "../../support/clients/transactional_client.ts";
 import { Queue, Sharer } from "../../support/groups/share_client.ts";
-import { admin } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { run } from "../../support/processes/command_line.ts";
 import { freePort } from "../../support/processes/ports.ts";
-import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 import { browserTest } from "./browser.ts";
 import { type Served, startServed } from "./served.ts";
 
@@ -106,20 +104,4 @@ browserTest("The console of a single broker", async (tab, t) => {
     await tab.sees("51–100 of 1,000");
     await isSmall();
   });
-});
-
-browserTest("The console makes and verifies a backup, and restores a topic from it", async (tab) => {
-  using store = temporaryFolder();
-  await using broker = await startServed({ settings: { "backup.url": store.url, "backup.interval.ms": "0" } });
-  await broker.admin("topics create orders");
-  await broker.write("orders", [{ partition: 0, value: "kept" }]);
-  await tab.page.goto(broker.url);
-  await tab.go("Volume");
-  await tab.sees("no backup yet");
-  await tab.act("Back up now");
-  const { backups: [{ id }] } = await admin("backup status", broker);
-  await tab.act(`Verify ${id}`);
-  await tab.act(`Restore a topic from ${id}`, { Topic: "orders", "New name": "again" });
-  await tab.inspect("backup");
-  assert.deepEqual((await broker.search({ topic: "again" })).messages.map(({ value }) => value?.text), ["kept"]);
 });

@@ -51,7 +51,7 @@ const layers: Record<string, readonly string[]> = {
     ".",
   ],
   "lib/kubernetes": [".", "operator"],
-  "lib/admin": [". check_volume http operations", "schemas", "import_kafka", "console"],
+  "lib/admin": [". check_volume http operations", "schemas", "import_kafka records", "console"],
   "lib/admin/import_kafka": [".", "from_cluster from_folders"],
   "lib/registry": ["formats", "."],
 };
@@ -85,7 +85,7 @@ const packages: Record<string, readonly string[]> = {
   "diff": ["lib/admin/schemas"],
   "jks-js": ["lib/security/tls"],
   "jose": ["lib/security/authentication"],
-  "jsep": ["lib/admin/console/server"],
+  "jsep": ["lib/admin/records"],
   "node-forge": ["lib/security/tls"],
   "preact": [pages],
   "preact/hooks": [pages],

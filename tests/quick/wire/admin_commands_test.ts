@@ -225,7 +225,10 @@ Deno.test("kaas admin groups reset-offsets computes each kind of target, and app
     assert.equal(await where("--by-duration", "P1D"), 3);
     assert.equal((await json("groups", "describe", "billing"))[0].offsets[0].currentOffset, 2, "nothing was done yet");
     const shown = await says("groups", "reset-offsets", "billing", "--topic", "orders", "--to-earliest");
-    assert.match(shown, /orders +0 +2 +0\n\nnothing was changed: add --execute/);
+    assert.match(
+      shown,
+      /orders +0 +2 +0\n\nThe group would read 2 records again, and skip 0\.\nnothing was changed: add --execute/,
+    );
     await says("groups", "reset-offsets", "billing", "--topic", "orders:0", "--to-earliest", "--execute");
     assert.equal((await json("groups", "describe", "billing"))[0].offsets[0].currentOffset, 0);
 
@@ -290,7 +293,10 @@ Deno.test("kaas admin delete-records deletes up to an offset given by flags or i
     await wire.append("orders", { records: Array.from({ length: 5 }, (_, i) => ({ value: String(i) })) });
     const cut = ["delete-records", "--topic", "orders:0", "--yes"];
     assert.match(await says(...cut, "--before-offset", "2"), /TOPIC +PARTITION +LOG START\norders +0 +2\n/);
-    assert.match(await complains(1, ...cut, "--before-offset", "9"), /orders\/0: the offset is not in the log/);
+    assert.match(
+      await complains(1, ...cut, "--before-offset", "9"),
+      /orders\/0 ends at 5, so offset 9 is not in the log/,
+    );
     using file = temporaryFile("offsets.json");
     await Deno.writeTextFile(
       file.path,

@@ -39,7 +39,7 @@ export interface Reply {
   readonly type: string;
   readonly body: string | Uint8Array<ArrayBuffer>;
   readonly stream?: number;
-  /** The memory of the stream, if that is known. */
+  /** The memory of the stream. */
   readonly heldBytes?: number;
 }
 

@@ -14,10 +14,13 @@ import type { HttpRequest } from "../../../base/observability/http_handler.ts";
 import { ANONYMOUS_PRINCIPAL, type Principal } from "../../../base/principal.ts";
 import type { RunningBroker } from "../../../broker/start_broker.ts";
 import { interBrokerListener, type ListenerSecurity } from "../../../config/listener_security.ts";
+import { CLUSTER, resourceCodes } from "../../../security/authorization/acl.ts";
+import { type Access } from "../../../security/authorization/authorizer.ts";
 import { DiskError } from "../../../volume/disk/disk.ts";
 import { requireDescriptors } from "../../../volume/disk/machine.ts";
 import { crossOriginProblem, protectiveHeaders } from "../../http/browser_guard.ts";
 import { bodyOf } from "../../http/request_body.ts";
+import { type Need } from "../api.ts";
 import { type HostBroker, jsonReply, type Reply, type Task } from "./calls.ts";
 import { Sessions } from "./sessions.ts";
 import type { ConsoleSettings, HostSettings } from "./settings.ts";
@@ -28,7 +31,7 @@ const BOUND = "the bound on console requests";
 const MAX_AT_ONCE = 64;
 /** A stream is cancelled if the browser takes nothing for this long. */
 const UNREAD_MS = 60_000;
-/** The memory that a search reserves, which must also be available before a message is opened. */
+/** The memory that is reserved while a search takes a step, or a message is opened. */
 const READING_BYTES = 3 << 20;
 /** A parsed body takes several times its size. A small body is not counted. */
 const BODY_FACTOR = 8;
@@ -52,6 +55,8 @@ export class Gateway {
   readonly #hosts: readonly string[];
   /** The HTTP authentication schemes that stand for the listeners' mechanisms. */
   readonly #schemes: readonly string[];
+  /** A verification or a restore may take longer than the thread is allowed to be idle. */
+  #calls = 0;
   #idle: ReturnType<typeof setTimeout> | undefined;
 
   /** @param loginListeners the listeners whose ways of logging in the console accepts */
@@ -135,8 +140,11 @@ export class Gateway {
   async #logIn({ headers }: HttpRequest, clientHost: string): Promise<Reply> {
     const { authentication, authorizer } = this.broker;
     const authorization = headers.get("authorization") ?? "";
+    const colons = Number(headers.get("kaas-user-colons")) || 0;
     const isOffered = this.#schemes.includes(authorization.split(" ")[0]);
-    const proof = isOffered ? await authentication.httpLogin(authorization, clientHost, this.loginListeners) : null;
+    const proof = isOffered
+      ? await authentication.httpLogin(authorization, clientHost, this.loginListeners, colons)
+      : null;
     if (proof === null) return jsonReply({ error: "these credentials are not valid" }, 401);
     authorizer.audit.loggedIn({ principal: proof.principal, clientHost }, { mechanism: "console" });
     return jsonReply(this.#sessions.open(proof));
@@ -149,18 +157,25 @@ export class Gateway {
     // A client can hold its body back until its session or its rights have been revoked.
     const principal = this.#principalOf(token);
     if (principal === null) return this.#logInFirst();
+    if (name === "may" && body.length <= SMALL_BODY_BYTES) {
+      return jsonReply(mayDo(this.broker.authorizer.accessOf({ principal, clientHost }, "console"), body));
+    }
     const who = { user: authentication.isSecured ? principal.name : null, clientHost };
     const client = clientOf({ principal, clientHost });
     const run = () => this.#withinBudget({ kind: "operation", name, body, who, home }, client);
     return await (name === "message" ? this.#opening.run(client, run) : run());
   }
 
-  /** Runs an operation, and reserves memory for a streamed response. A message is read only if memory is available. */
+  /** Runs an operation, and reserves memory for reading records, and for a streamed response. */
   async #withinBudget(task: Task & { kind: "operation" }, client: string): Promise<Reply> {
     const pool = this.broker.memory.console;
-    if (task.name === "message" && !pool.admitsBriefly(client, READING_BYTES)) return NO_ROOM;
-    const reply = await this.#call(task);
-    const { stream, heldBytes = READING_BYTES } = reply;
+    const reading = new MemoryReservation(pool);
+    if (task.name === "message" || task.name === "search") {
+      if (!pool.admitsBriefly(client, READING_BYTES)) return NO_ROOM;
+      reading.resize(READING_BYTES, client);
+    }
+    const reply = await this.#call(task).finally(() => reading.release());
+    const { stream, heldBytes = 0 } = reply;
     if (stream === undefined) return reply;
     if (!pool.admitsBriefly(client, Math.min(heldBytes, READING_BYTES))) {
       await this.#call({ kind: "cancel", stream });
@@ -217,10 +232,27 @@ export class Gateway {
 
   async #call(task: Task): Promise<Reply> {
     clearTimeout(this.#idle);
-    this.#idle = setTimeout(() => this.close(), IDLE_MS);
-    return await this.#thread.call((id) => ({ ...task, id })).catch((error) => {
+    this.#calls++;
+    return await this.#thread.call((id) => ({ ...task, id })).finally(() => {
+      if (--this.#calls === 0 && this.#thread.isRunning) this.#idle = setTimeout(() => this.close(), IDLE_MS);
+    }).catch((error) => {
       if (!(error instanceof DiskError)) throw error;
       return jsonReply({ error: "the broker has too many open files" }, 503);
     }) as Reply;
+  }
+}
+
+/** Answers the query `may`, from the rules that the broker has in force. Nothing is audited. */
+function mayDo(access: Access, body: string): boolean {
+  try {
+    const { operation, type, name }: Need = JSON.parse(body);
+    if (!Object.hasOwn(resourceCodes, type)) return false;
+    // These two rights on the cluster cover all topics.
+    if (type === "topic" && ["Create", "Delete"].includes(operation) && access.sees("cluster", CLUSTER, operation)) {
+      return true;
+    }
+    return name === undefined ? access.holdsOnAnyTopic(operation) : access.sees(type, `${name}`, operation);
+  } catch {
+    return false;
   }
 }

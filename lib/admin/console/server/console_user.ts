@@ -43,7 +43,7 @@ export class ConsoleUser {
 
   /** Lends `run` a client that knows the current brokers. */
   async use<T>(run: (client: ClusterClient) => Promise<T>): Promise<T> {
-    const client = this.#idle.pop() ?? this.newClient();
+    const client = this.#idle.pop() ?? this.#newClient();
     try {
       await client.metadata([]);
       return await run(client);
@@ -53,8 +53,7 @@ export class ConsoleUser {
     }
   }
 
-  /** Returns a client that the caller must close. */
-  newClient(): ClusterClient {
+  #newClient(): ClusterClient {
     const bootstrap = [this.home.listener.advertised];
     return new ClusterClient({ bootstrap, timeoutMs: TIMEOUT_MS, clientId: "kaas-console", connect: this.#connect });
   }

@@ -7,12 +7,16 @@ import { type BrokerStatus, brokerStatus } from "../../operations/status.ts";
 import type { Move, Rates } from "../api.ts";
 
 const MAX_WAIT_MS = 300;
+/** An earlier answer no longer stands in for one that has taken this long. */
+const SILENT_MS = 3000;
 const KEPT_MOVES = 1000;
 
 /** A broker's latest answer to one question. */
 interface Latest {
   status: BrokerStatus | null;
   asking: Promise<void> | null;
+  /** Monotonic. */
+  askedMs: number;
 }
 
 type Wanted = Parameters<typeof brokerStatus>[2];
@@ -34,6 +38,7 @@ export class Measurements {
   /** The latest first. Kept here, since a broker forgets its moves when it restarts. */
   moves: Move[] = [];
   readonly #latest = new Map<string, Latest>();
+  readonly #silent = new Set<number>();
   readonly #lastMoveMs = new Map<number, number>();
 
   constructor(private readonly use: <T>(run: (client: ClusterClient) => Promise<T>) => Promise<T>) {}
@@ -43,15 +48,27 @@ export class Measurements {
     const statuses = new Map<number, BrokerStatus>();
     await Promise.all(nodeIds.map(async (nodeId) => {
       const key = JSON.stringify([nodeId, wanted]);
-      const latest = this.#latest.get(key) ?? { status: null, asking: null };
+      const latest = this.#latest.get(key) ?? { status: null, asking: null, askedMs: 0 };
       this.#latest.set(key, latest);
-      latest.asking ??= this.#ask(nodeId, wanted).then((status) =>
-        void Object.assign(latest, { status, asking: null })
-      );
-      await finishesWithin(systemClock, MAX_WAIT_MS, latest.asking);
+      if (latest.asking === null) {
+        latest.askedMs = systemClock.monotonicMs();
+        latest.asking = this.#ask(nodeId, wanted).then((status) =>
+          void Object.assign(latest, { status, asking: null })
+        );
+      }
+      const hasAnswered = await finishesWithin(systemClock, MAX_WAIT_MS, latest.asking);
+      const isLate = !hasAnswered && systemClock.monotonicMs() - latest.askedMs > SILENT_MS;
+      if (isLate) latest.status = null;
+      if (isLate || (hasAnswered && latest.status === null)) this.#silent.add(nodeId);
+      else if (hasAnswered) this.#silent.delete(nodeId);
       if (latest.status !== null) statuses.set(nodeId, latest.status);
     }));
     return statuses;
+  }
+
+  /** Returns whether a broker has failed to give its status when it was last asked. */
+  isSilent(nodeId: number): boolean {
+    return this.#silent.has(nodeId);
   }
 
   async #ask(to: number, wanted: Wanted): Promise<BrokerStatus | null> {

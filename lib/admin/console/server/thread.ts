@@ -6,6 +6,8 @@ import { CommandFailure, UsageError } from "../../../base/command_errors.ts";
 import { KafkaError } from "../../../base/errors.ts";
 import { collectGarbageIfGrown } from "../../../base/observability/garbage.ts";
 import { DiskError } from "../../../volume/disk/disk.ts";
+import { confirmedPlan, previewOf } from "../../operations/changes/plan.ts";
+import { type Outcome } from "../api.ts";
 import { jsonReply, type Reply, type Task } from "../gateway/calls.ts";
 import { ConsoleUser } from "./console_user.ts";
 import { webFile } from "./files.ts";
@@ -13,16 +15,15 @@ import { access } from "./operations/access.ts";
 import { backup } from "./operations/backup.ts";
 import { cluster } from "./operations/cluster.ts";
 import { groups } from "./operations/groups.ts";
-import { messages, search } from "./operations/messages.ts";
-import type { Operation, Operations } from "./operations/operation.ts";
+import { messages } from "./operations/messages.ts";
+import type { Change, Operations, Query } from "./operations/operation.ts";
 import { schemas } from "./operations/schemas.ts";
 import { snapshots } from "./operations/snapshots.ts";
 import { topics } from "./operations/topics.ts";
 import { transactions } from "./operations/transactions.ts";
 import { Streams } from "./streams.ts";
 
-/** The operations by name, except for the search, which streams its answer. */
-export const operations = new Map<string, Operation<never, unknown>>(
+export const operations = new Map<string, Query<never, unknown> | Change<never>>(
   Object.entries(
     {
       ...cluster,
@@ -41,36 +42,33 @@ const streams = new Streams();
 
 /** Returns the message of an expected failure, and null for any other. */
 function explain(error: unknown): string | null {
-  if (error instanceof z.ZodError) return z.prettifyError(error);
-  if (![CommandFailure, UsageError, KafkaError, DiskError, SyntaxError].some((kind) => error instanceof kind)) {
-    return null;
+  if (error instanceof z.ZodError) {
+    const field = error.issues[0].path.findLast((step) => typeof step === "string") ?? "the request";
+    return `this value of ${field} is not possible`;
   }
-  return (error as Error).message.replace(
-    /\b[A-Z_]+_AUTHORIZATION_FAILED\b/,
-    "you are not authorized to do this ($&)",
+  const isExpected = [CommandFailure, UsageError, KafkaError, DiskError, SyntaxError].some((kind) =>
+    error instanceof kind
   );
-}
-
-/** Yields server-sent events. The status has been sent by then, so any failure is the last event. */
-async function* searchStream(consoleUser: ConsoleUser, input: unknown): AsyncGenerator<string, void> {
-  const text = (event: unknown) => `data: ${JSON.stringify(event)}\n\n`;
-  try {
-    for await (const event of search(consoleUser, input)) yield text(event);
-  } catch (error) {
-    yield text({ error: explain(error) ?? `the search failed: ${error}` });
-  }
+  return isExpected ? (error as Error).message : null;
 }
 
 async function operate({ name, body, who, home }: Task & { kind: "operation" }, id: number): Promise<Reply> {
   const consoleUser = ConsoleUser.of(who, home);
-  if (name === "search") {
-    return streams.start(id, "text/event-stream", searchStream(consoleUser, JSON.parse(body)));
-  }
-  const operation = operations.get(name);
+  const operation = operations.get(name.replace(/\/preview$/, ""));
   if (operation === undefined) return jsonReply({ error: "there is no such operation" }, 404);
-  if (operation.isChange && home.isReadOnly) return jsonReply({ error: "this console is read-only" }, 403);
-  const input = operation.input.parse(JSON.parse(body)) as never;
-  return await streams.json(id, await consoleUser.use((client) => operation.run(input, client, consoleUser)));
+  if ("plan" in operation && home.isReadOnly) return jsonReply({ error: "this console is read-only" }, 403);
+  const given = JSON.parse(body);
+  const params = operation.input.parse(given) as never;
+  return await consoleUser.use(async (client) => {
+    if ("run" in operation) return streams.json(id, await operation.run(params, client, consoleUser));
+    const planner = (input: unknown) => operation.plan(input as never, client, consoleUser);
+    if (name.endsWith("/preview")) return streams.json(id, await previewOf(await planner(params), params));
+    const state = given.state;
+    const plan = await (state === undefined ? planner(params) : confirmedPlan(planner, { params, state }));
+    const { lines, warnings = [], failures = [] } = await plan.run(() => {});
+    const outcome: Outcome = { ...failures.length > 0 && { error: failures.join("; ") }, lines, warnings };
+    return streams.json(id, outcome);
+  });
 }
 
 async function answer(task: Task & { id: number }): Promise<Reply> {
@@ -87,7 +85,7 @@ async function answer(task: Task & { id: number }): Promise<Reply> {
         return jsonReply({ error: text }, 400);
       });
     case "next":
-      return await streams.next(task.stream);
+      return streams.next(task.stream);
     case "cancel":
       return streams.cancel(task.stream);
   }

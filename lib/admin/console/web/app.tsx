@@ -11,8 +11,9 @@ import { SnapshotsPage } from "./pages/snapshots.tsx";
 import { TopicPage, TopicsPage } from "./pages/topics.tsx";
 import { TransactionsPage } from "./pages/transactions.tsx";
 import { VolumePage } from "./pages/volume.tsx";
+import { Actions } from "./parts/action.tsx";
 import { Choice, Field, Form } from "./parts/forms.tsx";
-import { Badge, Loaded, Page } from "./parts/layout.tsx";
+import { Badge, Loaded, Page, Problem } from "./parts/layout.tsx";
 import { logIn, LoginNeeded, logOut, useQuery } from "./server.ts";
 
 /** `isOperators`: the section needs the right to describe the cluster. */
@@ -50,7 +51,7 @@ function pageAt([section, name, tab]: string[]) {
   }
 }
 
-function Frame() {
+function Frame({ error }: { error: Error | undefined }) {
   const { user, version, clusterId, isReadOnly, rights } = useAccount();
   const path = usePath();
   return (
@@ -80,7 +81,10 @@ function Frame() {
           </small>
         </div>
       </header>
-      <main>{pageAt(path)}</main>
+      <main>
+        <Problem error={error} />
+        <Actions>{pageAt(path)}</Actions>
+      </main>
     </div>
   );
 }
@@ -102,6 +106,7 @@ function Theme() {
 
 function LoginPage({ schemes }: { schemes: string[] }) {
   const [scheme, setScheme] = useState(schemes[0]);
+  useEffect(() => document.querySelector("input")!.focus(), [scheme]);
   return (
     <main class="login card">
       <h1 class="brand">
@@ -130,7 +135,7 @@ function LoginPage({ schemes }: { schemes: string[] }) {
 }
 
 function App() {
-  const answer = useQuery("account", {}, 5000);
+  const answer = useQuery("account", {});
   if (answer.error instanceof LoginNeeded) return <LoginPage schemes={answer.error.schemes} />;
   if (answer.data === undefined) {
     return (
@@ -141,7 +146,7 @@ function App() {
   }
   return (
     <AccountContext.Provider value={answer.data}>
-      <Frame />
+      <Frame error={answer.error} />
     </AccountContext.Provider>
   );
 }

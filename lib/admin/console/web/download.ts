@@ -6,11 +6,21 @@ export function save(name: string, parts: BlobPart[]): void {
   setTimeout(() => URL.revokeObjectURL(href), 60_000);
 }
 
-/** Saves CSV (RFC 4180). Any client chooses names and values, so a text that a spreadsheet would run gets a `'` in front. */
-export function saveCsv(name: string, rows: (string | number | null | undefined)[][]): void {
-  const quoted = (text: string) => `"${text.replace(/^\s*[=+@-](?![\d.]+$)/, "'$&").replaceAll('"', '""')}"`;
-  save(
-    `${name}.csv`,
-    rows.map((row) => `${row.map((cell) => typeof cell === "string" ? quoted(cell) : cell).join()}\r\n`),
-  );
+type Cell = string | number | null | undefined;
+
+/**
+ * Formats a row of CSV (RFC 4180). Any client chooses names and values, so what a spreadsheet would run gets a `'` in
+ * front. A spreadsheet that expects another separator also begins cells inside the quotes.
+ */
+export function csvLine(row: readonly Cell[]): string {
+  const guarded = (text: string) =>
+    /^[+-][\d.]+$/.test(text) ? text : text.replace(/(?<=^|[;\t\r\n])[ "]*[=+@-]/g, "'$&");
+  return `${
+    row.map((cell) => typeof cell === "string" ? `"${guarded(cell).replaceAll('"', '""')}"` : cell).join()
+  }\r\n`;
+}
+
+/** Excel takes a file for UTF-8 only if it has a byte order mark. */
+export function saveCsv(name: string, lines: readonly string[]): void {
+  save(`${name}.csv`, ["\ufeff", ...lines]);
 }

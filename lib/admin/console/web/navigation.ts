@@ -2,12 +2,16 @@
 
 import { createContext } from "preact";
 import { useContext, useEffect, useState } from "preact/hooks";
-import type { Account } from "../api.ts";
+import type { Account, Need, Right } from "../api.ts";
 
 export const AccountContext = createContext<Account | null>(null);
 
 export function useAccount(): Account {
   return useContext(AccountContext)!;
+}
+
+export function onCluster(operation: Right): Need {
+  return { operation, type: "cluster" };
 }
 
 export function link(...path: (string | number)[]): string {

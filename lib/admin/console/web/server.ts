@@ -1,9 +1,11 @@
 /** Calls to the console's server. The login is a bearer token: a cookie would also go to other ports of the host. */
 
 import { useEffect, useState } from "preact/hooks";
-import type { Changes, Input, Output, Queries, Search, SearchEvent } from "../api.ts";
+import type { Changes, Input, Outcome, Output, Preview, Queries } from "../api.ts";
 
 const TOKEN = "kaas.token";
+/** A query that takes this long is reported. It still goes on. */
+const SILENT_MS = 7000;
 
 /** The server wants a login with one of these HTTP authentication schemes. */
 export class LoginNeeded extends Error {
@@ -24,20 +26,30 @@ async function post(name: string, input: unknown, signal: AbortSignal | null = n
   throw schemes ? new LoginNeeded(error, schemes) : new Error(error);
 }
 
-export async function query<Name extends keyof Queries>(name: Name, input: Input<Name>): Promise<Output<Name>> {
-  return await (await post(name, input)).json();
+export async function query<Name extends keyof Queries>(
+  name: Name,
+  input: Input<Name>,
+  signal?: AbortSignal,
+): Promise<Output<Name>> {
+  return await (await post(name, input, signal)).json();
 }
 
-/** Makes a change, and refreshes all that is shown. */
-export async function change<Name extends keyof Changes>(name: Name, input: Changes[Name]): Promise<void> {
-  await post(name, input);
-  dispatchEvent(new Event("refresh"));
+export async function preview<Name extends keyof Changes>(name: Name, input: Changes[Name]): Promise<Preview> {
+  return await (await post(`${name}/preview`, input)).json();
+}
+
+/** Makes the change that was previewed, and refreshes all that is shown. */
+export function change(name: keyof Changes, { params, state }: Preview): Promise<Outcome> {
+  return post(name, { ...params, state }).then((response) => response.json())
+    .catch((error: Error) => ({ error: error.message, lines: [], warnings: [] }))
+    .finally(() => dispatchEvent(new Event("refresh")));
 }
 
 export async function logIn({ user, password, token }: Record<string, string>): Promise<void> {
   const pair = String.fromCharCode(...new TextEncoder().encode(`${user}:${password}`));
   const authorization = token ? `Bearer ${token.trim()}` : `Basic ${btoa(pair)}`;
-  localStorage.setItem(TOKEN, await (await post("login", {}, null, { authorization })).json());
+  const headers = { authorization, "kaas-user-colons": `${user?.match(/:/g)?.length ?? 0}` };
+  localStorage.setItem(TOKEN, await (await post("login", {}, null, headers)).json());
   location.reload();
 }
 
@@ -48,26 +60,11 @@ export async function logOut(): Promise<void> {
   });
 }
 
-/** Yields the events of a search. Aborting also stops the server's work. */
-export async function* search(input: Search, signal: AbortSignal): AsyncGenerator<SearchEvent> {
-  const reader = (await post("search", input, signal)).body!.pipeThrough(new TextDecoderStream()).getReader();
-  for (let pending = "";;) {
-    const read = await reader.read().catch(() => null);
-    if (!read || read.done) throw new Error("The search was interrupted. Start it again.");
-    const events = (pending + read.value).split("\n\n");
-    pending = events.pop()!;
-    for (const text of events) {
-      const event = JSON.parse(text.slice("data: ".length));
-      if ("error" in event) throw new Error(event.error);
-      yield event;
-      if (event.rest) return;
-    }
-  }
-}
-
 /** The latest answer, and the error if the latest attempt failed. */
 export interface QueryResult<T> {
   data?: T;
+  /** When `data` arrived. */
+  atMs?: number;
   error?: Error;
 }
 
@@ -83,9 +80,13 @@ export function useQuery<Name extends keyof Queries>(name: Name, input: Input<Na
       if (document.hidden && latest > 0) return;
       const turn = ++latest;
       const startMs = performance.now();
-      const next = await query(name, input).then((data) => ({ data }), (error: Error) => ({ error }));
+      const show = (next: QueryResult<Output<Name>>) =>
+        setAnswer((last) => ({ ...last.key === key && last, key, error: undefined, ...next }));
+      timer = setTimeout(() => show({ error: new Error("The cluster does not respond.") }), SILENT_MS);
+      const next = await query(name, input).then((data) => ({ data, atMs: Date.now() }), (error: Error) => ({ error }));
       if (turn !== latest) return;
-      setAnswer((last) => ({ data: last.key === key ? last.data : undefined, key, ...next }));
+      clearTimeout(timer);
+      show(next);
       timer = setTimeout(ask, everyMs + Math.min(performance.now() - startMs, 4 * everyMs));
     };
     const listening = new AbortController();

@@ -27,6 +27,12 @@ export const duration = orDash((ms) => {
   return ms >= 1000 ? `${Number((ms / 1000).toFixed(1))} s` : `${Number(ms.toFixed(ms < 10 ? 1 : 0))} ms`;
 });
 
+/** A duration that somebody has set, in the largest unit that loses nothing. */
+export function exactDuration(ms: number): string {
+  const [unit, size] = timeUnits.find(([, size]) => ms >= size && ms % size === 0) ?? [];
+  return unit ? counted(ms / size!, unit) : ms % 1000 === 0 ? `${count(ms / 1000)} s` : `${count(ms)} ms`;
+}
+
 export const seconds = orDash((value) => value === 0 ? "0 s" : duration(value * 1000));
 
 export function counted(value: number, noun: string): string {
@@ -39,6 +45,15 @@ const zones = new Intl.DateTimeFormat("en", { timeZoneName: "short" });
 export function dateTime(ms: number, start?: number, end?: number): string {
   const local = localTime(ms);
   return local === "–" ? local : `${local.slice(start, end)} ${zones.formatToParts(ms).at(-1)!.value}`;
+}
+
+export const timeZone = zones.resolvedOptions().timeZone;
+
+/** Parses the value of a field for a local time. @throws {Error} */
+export function instantOf(local: string): number {
+  const ms = Date.parse(local);
+  if (ms >= 0) return ms;
+  throw new Error("The time must be from 1970 to 9999.");
 }
 
 /** As `2026-01-31 12:00:00.000`. */
@@ -73,9 +88,9 @@ export function retention({ retention, rates, partitionCount }: TopicSummary): s
     return isCompacted ? "Keeps the latest value of each key" : "Keeps everything";
   }
   const keeps = isCompacted ? "Compacts, and keeps" : "Keeps";
-  if (retention.bytes < 0) return `${keeps} ${duration(ms)}`;
+  if (retention.bytes < 0) return `${keeps} ${exactDuration(ms)}`;
   const limit = retention.bytes * partitionCount;
   const fillMs = limit / (rates?.bytesIn ?? 0) * 1000;
   if (fillMs < (ms < 0 ? Infinity : ms)) return `${keeps} about ${duration(fillMs)} at the current rate`;
-  return ms < 0 ? `${keeps} ${bytes(limit)}` : `${keeps} ${duration(ms)}, up to ${bytes(limit)}`;
+  return ms < 0 ? `${keeps} ${bytes(limit)}` : `${keeps} ${exactDuration(ms)}, up to ${bytes(limit)}`;
 }

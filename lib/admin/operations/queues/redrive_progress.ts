@@ -11,8 +11,7 @@ import { CommandFailure } from "../../../base/command_errors.ts";
 import { contains, intersection, type OffsetRange, rangesFrom, union } from "../../../base/offset_range.ts";
 import type { TopicPartition } from "../../../base/topic_partition.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
-import { committedOffsets } from "../groups.ts";
-import { commitOffsets } from "../reset_offsets.ts";
+import { commitOffsets, committedOffsets } from "../groups.ts";
 import { setStartOffsets, sharePositions } from "./share_offsets.ts";
 
 export interface Position extends TopicPartition {

@@ -2,8 +2,8 @@
 
 import { ErrorCode } from "../../../base/errors.ts";
 import type { TopicPartition } from "../../../base/topic_partition.ts";
-import { BrokerRefusal } from "../../../network/client/broker_refusal.ts";
-import { ClusterClient } from "../../../network/client/cluster_client.ts";
+import { BrokerRefusal, type Permission } from "../../../network/client/broker_refusal.ts";
+import { ClusterClient, isMoving } from "../../../network/client/cluster_client.ts";
 import {
   alterShareGroupOffsetsRequest,
   alterShareGroupOffsetsResponse,
@@ -13,6 +13,7 @@ import {
   describeShareGroupOffsetsResponse,
 } from "../../../protocol/messages/share_offsets.ts";
 import { Message } from "../../../protocol/schema.ts";
+import { requireAccepted } from "../groups.ts";
 
 /** What a share group's lag in a partition consists of, in offsets. Apache Kafka reports all of it as waiting. */
 export interface Backlog {
@@ -67,14 +68,21 @@ export async function setStartOffsets(
   const topics = Array.from(Map.groupBy(starts, ({ topic }) => topic), ([topicName, some]) => (
     { topicName, partitions: some.map(({ partition, offset }) => ({ partitionIndex: partition, startOffset: offset })) }
   ));
-  await ask(
+  const { responses } = await ask(
     client,
     groupId,
     alterShareGroupOffsetsRequest,
     alterShareGroupOffsetsResponse,
     { groupId, topics },
-    (reply) => [reply, ...reply.responses.flatMap(({ partitions }) => partitions)],
+    (
+      reply,
+    ) => [
+      reply,
+      ...reply.responses.flatMap(({ partitions }) => partitions.filter(({ errorCode }) => isMoving(errorCode))),
+    ],
+    "Read",
   );
+  requireAccepted(groupId, responses.map(({ topicName: name, partitions }) => ({ name, partitions })));
 }
 
 /** Removes the state of a group without members from a topic. Durable when it resolves. */
@@ -93,9 +101,10 @@ async function ask<Input, Value>(
   response: Message<Value, unknown>,
   value: Input,
   partsOf: (reply: Value) => readonly { readonly errorCode: number }[],
+  needs: Permission = "Describe",
 ): Promise<Value> {
   const codeOf = (reply: Value) => partsOf(reply).find(({ errorCode }) => errorCode)?.errorCode ?? ErrorCode.NONE;
   const reply = await client.coordinator(groupId, request, response, value, codeOf);
-  if (codeOf(reply) !== ErrorCode.NONE) throw new BrokerRefusal(`share group ${groupId}`, codeOf(reply));
+  if (codeOf(reply) !== ErrorCode.NONE) throw new BrokerRefusal(`share group ${groupId}`, codeOf(reply), null, needs);
   return reply;
 }

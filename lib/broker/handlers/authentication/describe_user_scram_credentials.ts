@@ -1,4 +1,4 @@
-/** DescribeUserScramCredentials (KIP-554): the mechanisms of the users that are named, or of all. */
+/** DescribeUserScramCredentials (KIP-554): the mechanisms of the users that are named, or of all stored users. */
 
 import { ErrorCode } from "../../../base/errors.ts";
 import {
@@ -32,7 +32,7 @@ export function describeUserScramCredentialsHandler(
       return { throttleTimeMs: 0, errorCode, errorMessage: null, results };
     },
     handle({ users }) {
-      const store = broker.authentication.users;
+      const { users: store, accounts } = broker.authentication;
       const names = new Set(users?.length ? users.map(({ name }) => name) : store.names());
       const repeated = repeatedKeys(users ?? [], ({ name }) => name);
       const results = Array.from(names, (user) => {
@@ -44,7 +44,7 @@ export function describeUserScramCredentialsHandler(
         });
         if (repeated.has(user)) return refused(ErrorCode.DUPLICATE_RESOURCE, "the user is named more than once");
         const credentialInfos = scramMechanismNames.flatMap((name) => {
-          const credential = store.credential(user, name);
+          const credential = accounts.credential(user, name);
           return credential ? [{ mechanism: scramMechanisms[name].code, iterations: credential.iterations }] : [];
         });
         if (credentialInfos.length === 0) {

@@ -55,7 +55,7 @@ export interface Broker {
   readonly quotaStore: QuotaStore;
   readonly quotas: ClientQuotas;
   /** Users, delegation tokens and TLS files. */
-  readonly authentication: Pick<Authentication, "users" | "tokens" | "reloadTls">;
+  readonly authentication: Pick<Authentication, "users" | "accounts" | "tokens" | "reloadTls">;
   /** Decides what clients may do, and has the audit trail. */
   readonly authorizer: Authorizer;
   /** Null without an authorizer. */

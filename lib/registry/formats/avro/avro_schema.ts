@@ -1,6 +1,6 @@
 import { problemTexts } from "../comparison.ts";
 import { canonicalJson, parseData } from "../json_text.ts";
-import { type ParsedSchema, SchemaError, type SchemaSource, type TextForm } from "../parsed_schema.ts";
+import { type JsonForm, type ParsedSchema, SchemaError, type SchemaSource, type TextForm } from "../parsed_schema.ts";
 import { bytesText, decodeAvro, scaleOf } from "./decoder.ts";
 import { AvroEncoder } from "./encoder.ts";
 import { printAvro } from "./printer.ts";
@@ -49,8 +49,10 @@ export class AvroSchema implements ParsedSchema {
     return problemTexts(nameOf(this.#root), resolutionProblems(this.#root, writer.#root));
   }
 
-  decode(data: Uint8Array): string {
-    return this.#root.kind === "bytes" ? `"${bytesText(data, scaleOf(this.#root))}"` : decodeAvro(this.#root, data);
+  decode(data: Uint8Array, form?: JsonForm): string {
+    return this.#root.kind === "bytes"
+      ? `"${bytesText(data, scaleOf(this.#root))}"`
+      : decodeAvro(this.#root, data, form);
   }
 
   encode(json: string): Uint8Array {

@@ -1,7 +1,8 @@
 /** Avro's binary encoding to JSON. Longs and decimals keep all their digits, and bytes become base64. */
 
 import { Buffer } from "node:buffer";
-import { SchemaError, workLimit } from "../parsed_schema.ts";
+import { shortestFloat } from "../numbers.ts";
+import { type JsonForm, SchemaError, workLimit } from "../parsed_schema.ts";
 import { type AvroType, nameOf } from "./types.ts";
 
 const MAX_DECIMAL_BYTES = 32;
@@ -23,7 +24,7 @@ export function isAmbiguous(branches: readonly AvroType[]): boolean {
 }
 
 /** @throws {SchemaError} */
-export function decodeAvro(root: AvroType, bytes: Uint8Array): string {
+export function decodeAvro(root: AvroType, bytes: Uint8Array, form: JsonForm = "portable"): string {
   const data = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
   // A null takes no bytes, so the size of the data does not bound the result.
   const spend = workLimit("items");
@@ -79,14 +80,17 @@ export function decodeAvro(root: AvroType, bytes: Uint8Array): string {
       case "long":
         return `${long()}`;
       case "float":
-        return real(take(4).readFloatLE());
+        return real(shortestFloat(take(4).readFloatLE()));
       case "double":
         return real(take(8).readDoubleLE());
       case "string":
         return string();
       case "bytes":
-      case "fixed":
-        return `"${bytesText(take(type.kind === "fixed" ? type.size : Number(long())), scaleOf(type))}"`;
+      case "fixed": {
+        const content = take(type.kind === "fixed" ? type.size : Number(long()));
+        const text = bytesText(content, scaleOf(type));
+        return form === "typed" && scaleOf(type) !== null && content.length <= MAX_DECIMAL_BYTES ? text : `"${text}"`;
+      }
       case "enum":
         return quoted(chosen(type.symbols));
       case "array":

@@ -3,18 +3,11 @@
  * message. JSON is Protobuf's own, with the field names of the schema.
  */
 
-import {
-  type DescFile,
-  type DescMessage,
-  type FileRegistry,
-  fromBinary,
-  fromJson,
-  toBinary,
-  toJsonString,
-} from "@bufbuild/protobuf";
+import { type DescFile, type DescMessage, type FileRegistry, fromBinary, fromJson, toBinary } from "@bufbuild/protobuf";
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 import { FileDescriptorProtoSchema } from "@bufbuild/protobuf/wkt";
 import {
+  type JsonForm,
   MAX_PROBLEMS,
   type ParsedSchema,
   SchemaError,
@@ -28,6 +21,7 @@ import { exactJson } from "./exact_json.ts";
 import { countFields } from "./field_count.ts";
 import { Linker } from "./linker.ts";
 import { meaningOf } from "./meaning.ts";
+import { messageJson } from "./message_json.ts";
 import type { ProtoFile } from "./parser.ts";
 import { isEntry, positionedDescriptor, positionedIn } from "./positions.ts";
 import { printProto } from "./printer.ts";
@@ -72,7 +66,7 @@ export class ProtobufSchema implements ParsedSchema {
     return evolutionProblems(this.#root, writer.#root).take(MAX_PROBLEMS).toArray();
   }
 
-  decode(data: Uint8Array): string {
+  decode(data: Uint8Array, form: JsonForm = "portable"): string {
     const registry = this.#registry;
     const reader = new BinaryReader(data);
     // The serializer of KafkaJS writes no position. Its data starts with a field's tag, which is at least 8.
@@ -81,7 +75,7 @@ export class ProtobufSchema implements ParsedSchema {
     if (!type) throw new SchemaError("the schema has no such message type");
     const bytes = data.subarray(indexed ? reader.pos : 0);
     countFields(type, new BinaryReader(bytes), registry, workLimit("fields"));
-    return toJsonString(type, fromBinary(type, bytes), { registry, useProtoFieldName: true, alwaysEmitImplicit: true });
+    return messageJson(type, fromBinary(type, bytes), registry, form);
   }
 
   encode(json: string, message?: string): Uint8Array {

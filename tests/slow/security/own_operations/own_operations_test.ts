@@ -6,6 +6,7 @@
 import assert from "node:assert/strict";
 import { operations } from "../../../../lib/admin/console/server/thread.ts";
 import { ErrorCode, errorName } from "../../../../lib/base/errors.ts";
+import { FIRST_OWN_KEY } from "../../../../lib/broker/handlers/shared/guard.ts";
 import { ZERO_UUID } from "../../../../lib/protocol/schema.ts";
 import { type Acl, aclText } from "../../../../lib/security/authorization/acl.ts";
 import { startServed } from "../../../clients/console/served.ts";
@@ -18,8 +19,7 @@ import { freePort } from "../../../support/processes/ports.ts";
 import { temporaryFolder } from "../../../support/volumes/temporary_folder.ts";
 import { API_ROWS, CONSOLE_ROWS, type Row } from "./rows.ts";
 
-const FIRST_OWN_KEY = 900;
-const DENIAL = /authorization.failed|needs the permission/i;
+const DENIAL = /needs the permission/i;
 const SECRET = /secret\.topic|secret-group/;
 
 interface Answer {
@@ -31,7 +31,7 @@ interface Answer {
 Deno.test("Each of kaas's own APIs and each operation of the console has a row", () => {
   const own = servedApis.keys().filter((name) => servedApis.get(name)!.request.apiKey >= FIRST_OWN_KEY);
   assert.deepEqual(new Set(own), new Set(Object.keys(API_ROWS)));
-  assert.deepEqual(new Set([...operations.keys(), "search"]), new Set(Object.keys(CONSOLE_ROWS)));
+  assert.deepEqual(new Set(operations.keys()), new Set(Object.keys(CONSOLE_ROWS)));
 });
 
 /** Creates what the rows refer to. */
@@ -114,7 +114,7 @@ Deno.test("kaas's own APIs and the console need the rights for what they read an
       const { error, text } = await ask();
       const label = `${JSON.stringify(input)} without ${aclText(missing)}: ${text}`;
       if (shows) assert.doesNotMatch(text, shows, label);
-      else assert.match(error ?? "", DENIAL, label);
+      else assert.match(error ?? "", row.hides ?? DENIAL, label);
     }
     await grantOnly([...given, ...rights]);
     const { error } = await ask();

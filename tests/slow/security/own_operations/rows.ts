@@ -42,6 +42,8 @@ export interface Row {
   readonly shows?: RegExp;
   /** What the operation says when it has passed all checks of rights, if the cluster gives it nothing to do. */
   readonly fails?: RegExp;
+  /** The refusal, if it may also hide that something exists. */
+  readonly hides?: RegExp;
   /** Rights that the user has throughout, without which the operation has nothing to look at. */
   readonly given?: readonly Acl[];
   /** Whether a success names the partitions of all topics, as Kafka's ListPartitionReassignments does. */
@@ -145,7 +147,7 @@ const orders = { topic: "orders" };
 const bobsAcl = aclOf({ principal: "User:bob" });
 const describesCluster = { reads: [READ.cluster()] };
 
-export const CONSOLE_ROWS: Readonly<Record<keyof Operations | "search", readonly Row[]>> = {
+export const CONSOLE_ROWS: Readonly<Record<keyof Operations, readonly Row[]>> = {
   account: [{}],
   cluster: [{ reads: [READ.topic("orders")], shows: /orders/ }],
   health: [{ reads: [READ.brokerSettings()] }],
@@ -172,21 +174,17 @@ export const CONSOLE_ROWS: Readonly<Record<keyof Operations | "search", readonly
   produce: [{ input: { topic: "new", key: null, value: "v", headers: [] }, writes: [WRITE.records("new")] }],
   message: [{ input: { ...orders, partition: 0, offset: 0 }, reads: [READ.records("orders")] }],
   search: [{
-    input: { ...orders, partition: null, from: "oldest", at: 0, filterIn: "anywhere", filter: "" },
+    input: { ...orders, partition: null, from: "oldest", at: 0, filterIn: "anywhere", filter: "", limit: 1 },
     reads: [READ.records("orders")],
   }],
-  deleteRecords: [{ input: { topic: "new" }, writes: [WRITE.deletion("new")] }],
+  deleteRecords: [{ input: { cuts: [{ topic: "new", partition: 0, offset: -1 }] }, writes: [WRITE.deletion("new")] }],
   deleteTopic: [{ input: { topic: "new" }, writes: [WRITE.deletion("new")] }],
 
   groups: [{ reads: [READ.group("billing")], shows: /billing/ }],
   group: [{ input: { group: "billing" }, reads: [READ.group("billing")] }],
   lagHistory: [{ input: { group: "audit" }, reads: [READ.group("audit"), READ.topic("orders")], shows: /"lag":/ }],
-  planReset: [{
-    input: { group: "billing", topics: ["orders"], to: "earliest", value: 0 },
-    reads: [READ.group("billing"), READ.topic("orders")],
-  }],
   resetOffsets: [{
-    input: { group: "billing", offsets: [{ ...orders, partition: 0, newOffset: 0 }] },
+    input: { group: "billing", topics: ["orders"], to: { kind: "earliest" } },
     writes: [WRITE.offsets("billing"), WRITE.offsetsIn("orders")],
   }],
   deleteGroup: [{ input: { group: "billing" }, writes: [WRITE.groupDeletion("billing")] }],
@@ -201,6 +199,7 @@ export const CONSOLE_ROWS: Readonly<Record<keyof Operations | "search", readonly
     {
       input: { topic: "gone-8", topicId: "deletedId", newName: "gone-8" },
       writes: [WRITE.deletion("gone-8"), WRITE.newTopic("gone-8")],
+      hides: /needs the permission|may not describe it/,
     },
     copies("web", "gone-9", { topicId: "deletedId", settings }, {
       writes: [WRITE.deletion("gone-9"), WRITE.settings("web")],
@@ -212,7 +211,7 @@ export const CONSOLE_ROWS: Readonly<Record<keyof Operations | "search", readonly
   deleteSnapshot: [{ input: { snapshot: "web" }, ...administers }],
 
   runBackup: [administers],
-  backup: [{ reads: [READ.cluster(), READ.brokerSettings()] }],
+  backup: [describesCluster],
   verifyBackup: [{ input: { backup: "none" }, ...administers, fails: /has no backup none/ }],
   restoreBackedUpTopic: [
     { ...copies("web-restored", "orders", { backup: "none", settings }, configures("web-restored")), fails: /none/ },
@@ -226,13 +225,14 @@ export const CONSOLE_ROWS: Readonly<Record<keyof Operations | "search", readonly
     reads: [READ.records("orders")],
     fails: /no open transaction/,
   }],
+  // The abort itself is an InitProducerId, which is compared with Kafka's.
   abortTransaction: [{
     input: { transactionalId: "payer" },
-    writes: [WRITE.transaction("payer")],
+    reads: [READ.transaction("payer")],
     fails: /nothing to abort/,
   }],
 
-  setPassword: [{ input: { user: "bob", password: "a long password" }, ...administers }],
+  setPassword: [{ input: { user: "bob", password: "a long password", isNew: true }, ...administers }],
   users: [describesCluster],
   deleteUser: [{ input: { user: "bob" }, ...administers }],
   alterQuota: [{
@@ -242,6 +242,6 @@ export const CONSOLE_ROWS: Readonly<Record<keyof Operations | "search", readonly
   quotas: [{ reads: [READ.brokerSettings()] }],
   createAcls: [{ input: { acls: [bobsAcl] }, ...administers }],
   acls: [describesCluster],
-  checkAccess: [{ input: bobsAcl, ...describesCluster }],
+  checkAccess: [{ input: { ...bobsAcl, host: "127.0.0.1" }, ...describesCluster }],
   deleteAcl: [{ input: bobsAcl, ...administers }],
 };

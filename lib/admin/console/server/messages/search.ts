@@ -1,26 +1,29 @@
 /**
- * Searches and follows a topic. Work happens only while the browser asks for the next event, so closing the page ends it.
+ * Searches a topic, in steps of about a second. The server keeps nothing between steps: each returns the ranges that are
+ * left, and continuing with those neither repeats nor misses a record. So a search ends when its page stops asking.
  *
- * A search reads a window of offsets from each partition, and further windows until it has a page or has used its
- * budget. The search returns the ranges that are left. Continuing with those ranges neither repeats nor misses a
- * record.
+ * A step reads a window of offsets from each partition, and merges the matches by time. A match is returned only once no
+ * other partition can still have one that comes before it.
  */
 
-import { type Clock, sleep } from "../../../../base/clock.ts";
+import type { Clock } from "../../../../base/clock.ts";
 import { CommandFailure } from "../../../../base/command_errors.ts";
+import { parseInstant } from "../../../../base/time_text.ts";
 import type { Leaders } from "../../../../network/client/leaders.ts";
-import { type Position, type ReadRecord, RecordReader } from "../../../../network/client/record_reader.ts";
+import { EARLIEST, LATEST, offsetsAt } from "../../../../network/client/offsets.ts";
+import { type ReadRecord, RecordReader } from "../../../../network/client/record_reader.ts";
+import { decodeRecord } from "../../../records/content.ts";
+import { expressionFilter, type RecordFilter, textFilter } from "../../../records/filter.ts";
 import type { RecordDecoder } from "../../../schemas/record_decoder.ts";
-import type { Message, OffsetRange, Search, SearchEvent, TopicPartition } from "../../api.ts";
-import { recordFilter } from "./filter.ts";
-import { decodeRecord, messageOf } from "./payloads.ts";
+import type { Message, OffsetRange, Search, SearchStep, TopicPartition } from "../../api.ts";
+import { messageOf } from "./payloads.ts";
 
-const PAGE = 50;
-const BUDGET = { ms: 15_000, bytes: 1 << 30 };
+const STEP_MS = 1000;
+const FIRST_WINDOW = 50;
 /** Limits for the windows of all partitions together. */
 const ROUND = { records: 20_000, bytes: 16 << 20 };
-/** The least time between two events. */
-const EVENT_MS = 250;
+/** How much of its matches a step of a download keeps whole. The page fetches the others one by one. */
+const WHOLE_BYTES = 2 << 20;
 /** A broker may have to open each partition whose offsets are asked for. */
 const PARTITIONS_AT_ONCE = 100;
 const MAX_OPENED_BYTES = 32 << 20;
@@ -33,9 +36,19 @@ export interface Source {
   readonly decoder: RecordDecoder;
 }
 
-/** What is left to read of a partition, and the matches so far, in the order of the search. */
+/** What a step has made of a record. */
+interface Seen {
+  readonly timestamp: number;
+  readonly match: Message | null;
+  readonly problem: string | undefined;
+}
+
+/** What is left to read of a partition. */
 interface Scan extends OffsetRange {
-  readonly matches: Message[];
+  /** The records from the first match that is not yet returned. The next in the order of the search is the last. */
+  pending: Seen[];
+  /** The time of the record that was read last. */
+  reachedMs?: number | undefined;
 }
 
 function sizeOf({ key, value, headers }: ReadRecord): number {
@@ -53,8 +66,8 @@ function readerOf({ leaders }: Source, topic: string, ranges: readonly OffsetRan
 }
 
 /**
- * Yields records for one time slice, since one response can decompress to gigabytes. The next poll returns the rest, so
- * a waiting search keeps no batch in memory. The time slice starts after the first batch is decompressed.
+ * Yields records for one time slice, since one response can decompress to gigabytes. The next poll returns the rest,
+ * and other calls run meanwhile. The time slice starts after the first batch is decompressed.
  */
 function* forOneTurn(records: Iterable<ReadRecord>, clock: Clock): Iterable<ReadRecord> {
   let endMs;
@@ -63,17 +76,6 @@ function* forOneTurn(records: Iterable<ReadRecord>, clock: Clock): Iterable<Read
     yield record;
     if (clock.monotonicMs() > endMs) return;
   }
-}
-
-/** Returns the offsets from a position to the end. Yields in between, so that the search can be cancelled. */
-async function* rangesFrom({ leaders }: Source, { topic, partition }: Search, from: Position, meanwhile: SearchEvent) {
-  const reader = new RecordReader(leaders, "read_committed");
-  const left = partition === null ? await leaders.partitionsOf(topic) : [{ topic, partition }];
-  while (left.length > 0) {
-    await reader.assign(left.splice(0, PARTITIONS_AT_ONCE), from, "end");
-    if (left.length > 0) yield meanwhile;
-  }
-  return reader.ranges.map(({ partition, offset, endOffset }) => ({ partition, start: offset, end: endOffset }));
 }
 
 /** Returns one complete message. @throws {CommandFailure} */
@@ -94,55 +96,82 @@ export async function readMessage(
   throw new CommandFailure(`${topic}/${partition} no longer has offset ${offset}`);
 }
 
-/** Yields the events of a search. @throws {CommandFailure | KafkaError} */
-export function searchEvents(source: Source, search: Search): AsyncGenerator<SearchEvent> {
-  return search.from === "live" ? follow(source, search) : findPage(source, search);
+/** Returns all that a search covers, and how many offsets after that wait for open transactions. */
+async function scopeOf({ leaders }: Source, { topic, partition, from, at, after }: Search) {
+  const left = partition === null ? await leaders.partitionsOf(topic) : [{ topic, partition }];
+  const formerEnds = new Map(after?.map(({ partition, end }) => [partition, end]));
+  const scope: OffsetRange[] = [];
+  let heldBack = 0;
+  while (left.length > 0) {
+    const keys = left.splice(0, PARTITIONS_AT_ONCE);
+    const starts = await offsetsAt(leaders, keys, EARLIEST);
+    const ends = await offsetsAt(leaders, keys, LATEST, 1);
+    const logEnds = await offsetsAt(leaders, keys, LATEST);
+    const times = from === "time" ? await offsetsAt(leaders, keys, Math.max(0, at), 1) : [];
+    keys.forEach(({ partition }, index) => {
+      const end = ends[index];
+      const live = after ? formerEnds.get(partition) ?? 0 : end;
+      const wanted = { newest: 0, oldest: 0, offset: at, time: times[index] < 0 ? end : times[index], live }[from];
+      scope.push({ partition, start: Math.min(end, Math.max(starts[index], wanted)), end });
+      heldBack += logEnds[index] - end;
+    });
+  }
+  return { scope, heldBack };
 }
 
-async function* findPage(source: Source, search: Search): AsyncGenerator<SearchEvent> {
-  const { topic, from, at } = search;
+function filterOf({ filter, filterIn, timeZone }: Search, clock: Clock): RecordFilter {
+  if (filter === "") return () => true;
+  if (filterIn !== "expression") return textFilter(filter, filterIn);
+  return expressionFilter(filter, (text) => parseInstant(text, clock.wallMs(), timeZone));
+}
+
+/** @throws {CommandFailure | KafkaError} */
+export async function searchStep(source: Source, search: Search): Promise<SearchStep> {
+  const { topic, from, limit, isDownload } = search;
   const { clock } = source.leaders;
-  const isMatch = recordFilter(search);
-  const isBackward = from === "newest";
-  const position = from === "offset" ? { offset: at } : from === "time" ? { timeMs: at } : "start";
-  const ranges = search.rest ?? (yield* rangesFrom(source, search, position, { messages: [], scanned: 0 }));
-  const scans = ranges.map((range): Scan => ({ ...range, matches: [] }));
-  const startMs = clock.monotonicMs();
-  let scanned = 0;
-  let bytes = 0;
-  let matches = 0;
-  let size = PAGE;
-  let reportedMs = startMs;
-  while (matches < PAGE && bytes < BUDGET.bytes && clock.monotonicMs() - startMs < BUDGET.ms) {
-    const open = scans.filter(({ start, end }) => start < end);
+  const isMatch = filterOf(search, clock);
+  const isBackward = !isDownload && (from === "newest" || from === "live");
+  const begun = search.rest ? null : await scopeOf(source, search);
+  const scans = (search.rest ?? begun!.scope).map((range): Scan => ({ ...range, pending: [] }));
+  const step: SearchStep = { messages: [], searched: 0, undecoded: 0, rest: [], ...begun };
+  const endMs = clock.monotonicMs() + STEP_MS;
+  let wholeBytes = isDownload ? WHOLE_BYTES : Infinity;
+  let size = FIRST_WINDOW;
+  do {
+    const open = scans.filter(({ start, end, pending }) => start < end && pending.length === 0);
     if (open.length === 0) break;
     size = Math.min(size, Math.ceil(ROUND.records / open.length));
     const reader = readerOf(source, topic, open.map((scan) => takeWindow(scan, size, isBackward)));
-    const found = new Map(open.map(({ partition }) => [partition, [] as Message[]]));
-    const bytesBefore = bytes;
+    const windows = new Map(open.map(({ partition }) => [partition, [] as Seen[]]));
+    let bytes = 0;
     while (!reader.isDone) {
       for (const record of forOneTurn(await reader.poll(), clock)) {
-        scanned++;
-        bytes += sizeOf(record);
         const decoded = await decodeRecord(record, source.decoder);
-        if (isMatch(decoded)) found.get(record.partition)!.push(messageOf(decoded, "listed"));
+        const isFound = isMatch(decoded);
+        const recordBytes = sizeOf(record);
+        bytes += recordBytes;
+        if (isFound) wholeBytes -= recordBytes;
+        const form = isDownload && wholeBytes > 0 && record.headers.length <= MAX_HEADERS ? "whole" : "listed";
+        const { timestamp, key, value } = decoded;
+        const match = isFound ? messageOf(decoded, form) : null;
+        windows.get(record.partition)!.push({ timestamp, match, problem: value?.problem ?? key?.problem });
       }
-      if (clock.monotonicMs() - reportedMs < EVENT_MS) continue;
-      reportedMs = clock.monotonicMs();
-      yield { messages: [], scanned };
     }
     for (const scan of open) {
-      const own = found.get(scan.partition)!;
-      scan.matches.push(...isBackward ? own.reverse() : own);
-      matches += own.length;
+      const window = windows.get(scan.partition)!;
+      scan.pending = isBackward ? window : window.reverse();
+      scan.reachedMs = scan.pending.at(0)?.timestamp ?? scan.reachedMs;
+      passMisses(scan, step);
     }
-    size = Math.ceil(size * Math.min(4, ROUND.bytes / (bytes - bytesBefore)));
-  }
-  const messages = takePage(scans, isBackward);
-  const rest = scans.map(({ matches: [next], ...range }) =>
-    next === undefined ? range : isBackward ? { ...range, end: next.offset + 1 } : { ...range, start: next.offset }
-  );
-  yield { messages, scanned, rest: rest.filter(({ start, end }) => start < end) };
+    takeMatches(scans, step, limit, isBackward);
+    size = Math.ceil(size * Math.min(4, Math.min(ROUND.bytes, isDownload ? WHOLE_BYTES / 4 : Infinity) / bytes));
+  } while (step.messages.length < limit && wholeBytes > 0 && clock.monotonicMs() < endMs);
+  step.rest = scans.map(({ partition, start, end, pending }) => {
+    const next = pending.at(-1)?.match?.offset;
+    if (next === undefined) return { partition, start, end };
+    return isBackward ? { partition, start, end: next + 1 } : { partition, start: next, end };
+  }).filter(({ start, end }) => start < end);
+  return step;
 }
 
 function takeWindow(scan: Scan, size: number, isBackward: boolean): OffsetRange {
@@ -151,50 +180,34 @@ function takeWindow(scan: Scan, size: number, isBackward: boolean): OffsetRange 
   return { partition, start, end: scan.start = Math.min(end, start + size) };
 }
 
-/** Merges the partitions' matches by time, and keeps the order within each partition. */
-function takePage(scans: readonly Scan[], isBackward: boolean): Message[] {
-  const page: Message[] = [];
-  const rank = ([first]: Message[]) => isBackward ? -first.timestamp : first.timestamp;
-  while (page.length < PAGE) {
-    const queues = scans.map(({ matches }) => matches).filter(({ length }) => length > 0);
-    if (queues.length === 0) break;
-    page.push(queues.reduce((best, one) => rank(one) < rank(best) ? one : best).shift()!);
-  }
-  return page;
+/** Counts a partition's next record as searched. */
+function pass({ pending }: Scan, step: SearchStep): void {
+  const { match, problem } = pending.pop()!;
+  step.searched++;
+  if (match !== null) step.messages.push(match);
+  if (problem === undefined) return;
+  step.undecoded++;
+  step.problem ??= problem;
 }
 
-async function* follow(source: Source, search: Search): AsyncGenerator<SearchEvent> {
-  const { clock } = source.leaders;
-  const isMatch = recordFilter(search);
-  let scanned = 0;
-  let skipped = 0;
-  async function* fromEnd() {
-    const ranges = yield* rangesFrom(source, search, "end", { messages: [], scanned, skipped });
-    return readerOf(source, search.topic, ranges.map((one) => ({ ...one, end: Infinity })));
-  }
-  const progress = ({ ranges }: RecordReader) => ranges.reduce((sum, { offset }) => sum + offset, 0);
-  let reader = yield* fromEnd();
-  yield { messages: [], scanned, skipped };
-  for (;;) {
-    const dueMs = clock.monotonicMs() + EVENT_MS;
-    const messages: Message[] = [];
-    const isFlooded = () => search.filter === "" && messages.length === PAGE;
-    while (clock.monotonicMs() < dueMs && !isFlooded()) {
-      for (const record of forOneTurn(await reader.poll(), clock)) {
-        scanned++;
-        const decoded = await decodeRecord(record, source.decoder);
-        if (!isMatch(decoded)) continue;
-        if (messages.length < PAGE) messages.push(messageOf(decoded, "listed"));
-        else skipped++;
-      }
+function passMisses(scan: Scan, step: SearchStep): void {
+  while (scan.pending.at(-1)?.match === null) pass(scan, step);
+}
+
+/** Takes matches in the order of time, until a partition that must be read further is the next. */
+function takeMatches(scans: readonly Scan[], step: SearchStep, limit: number, isBackward: boolean): void {
+  const rank = ({ pending, reachedMs }: Scan) => {
+    const timeMs = pending.at(-1)?.timestamp ?? reachedMs;
+    // Among equal times, a match goes first.
+    return timeMs === undefined ? -Infinity : (isBackward ? -timeMs : timeMs) + (pending.length > 0 ? 0 : 0.5);
+  };
+  while (step.messages.length < limit) {
+    let next: Scan | undefined;
+    for (const scan of scans) {
+      if ((scan.pending.length > 0 || scan.start < scan.end) && (!next || rank(scan) < rank(next))) next = scan;
     }
-    // Without a filter, reading what cannot be shown would only load the brokers.
-    if (isFlooded()) {
-      await sleep(clock, Math.max(0, dueMs - clock.monotonicMs()));
-      const before = progress(reader);
-      reader = yield* fromEnd();
-      skipped += progress(reader) - before;
-    }
-    yield { messages: messages.sort((a, b) => a.timestamp - b.timestamp), scanned, skipped };
+    if (!next?.pending.length) return;
+    pass(next, step);
+    passMisses(next, step);
   }
 }

@@ -1,8 +1,11 @@
 /** Users, ACLs and quotas. */
 
 import * as z from "zod";
+import { UsageError } from "../../../../base/command_errors.ts";
 import { ErrorCode } from "../../../../base/errors.ts";
+import { parseAddress } from "../../../../base/ip_address.ts";
 import { BrokerRefusal } from "../../../../network/client/broker_refusal.ts";
+import { type ClusterClient } from "../../../../network/client/cluster_client.ts";
 import {
   matchesAclFilter,
   operationCodes,
@@ -10,11 +13,14 @@ import {
   permissionCodes,
   resourceCodes,
 } from "../../../../security/authorization/acl.ts";
-import { AclTable } from "../../../../security/authorization/acl_table.ts";
-import { servedAcls } from "../../../operations/acls.ts";
-import { alterQuotas, describeQuotas } from "../../../operations/configs.ts";
-import { servedUsers, storePassword } from "../../../operations/users.ts";
-import { byName, change, list, query, text } from "./operation.ts";
+import { accessChecker, servedAcls } from "../../../operations/acls.ts";
+import { type AclTarget, planAclCreation, planAclRemoval } from "../../../operations/changes/acls.ts";
+import { planQuotas } from "../../../operations/changes/settings.ts";
+import { planPassword, planUserDeletion } from "../../../operations/changes/users.ts";
+import { describeQuotas } from "../../../operations/configs.ts";
+import { servedUsers } from "../../../operations/users.ts";
+import { type ConsoleUser } from "../console_user.ts";
+import { byName, callerOf, change, list, query, text } from "./operation.ts";
 
 function nameIn<Name extends string>(codes: Record<Name, number>) {
   return z.literal(Object.keys(codes) as Name[]);
@@ -27,8 +33,12 @@ const question = {
   type: nameIn(resourceCodes),
   name: text,
 };
-const holder = text.nullish();
+const holder = text.optional();
 const acl = { ...question, patternType: nameIn(patternCodes), permission: nameIn(permissionCodes) };
+
+function aclsOf(client: ClusterClient, consoleUser: ConsoleUser): AclTarget {
+  return { source: servedAcls(client), caller: callerOf(client, consoleUser) };
+}
 
 export const access = {
   users: query(
@@ -39,17 +49,19 @@ export const access = {
       ),
   ),
   setPassword: change(
-    { user: text, password: text },
-    async ({ user, password }, client) => await storePassword(await servedUsers(client), user, password),
+    { user: text, password: text, isNew: z.boolean() },
+    async ({ password, ...params }, client) =>
+      planPassword(await servedUsers(client), { ...params, password: () => password }),
   ),
-  deleteUser: change({ user: text }, async ({ user }, client) => {
-    const users = await servedUsers(client);
-    for (const mechanism of users.mechanisms.get(user) ?? []) await users.alter(user, mechanism, null);
-  }),
+  deleteUser: change(
+    { user: text },
+    async (params, client, consoleUser) =>
+      planUserDeletion(await servedUsers(client), callerOf(client, consoleUser), params),
+  ),
   quotas: query({}, (_, client) => describeQuotas(client)),
   alterQuota: change(
     { holder: z.object({ "user": holder, "client-id": holder, "ip": holder }), quota: text, value: text.nullable() },
-    ({ holder, quota, value }, client) => alterQuotas(client, holder, new Map([[quota, value]])),
+    ({ holder, quota, value }, client) => planQuotas(client, { holder, changes: { [quota]: value } }),
   ),
   acls: query({ topic: text.optional() }, async ({ topic }, client) => {
     try {
@@ -61,18 +73,15 @@ export const access = {
       throw error;
     }
   }),
-  createAcls: change({ acls: list(z.object(acl)) }, ({ acls }, client) => servedAcls(client).create(acls)),
-  deleteAcl: change(acl, (one, client) => servedAcls(client).remove([one])),
+  createAcls: change(
+    { acls: list(z.object(acl)) },
+    (params, client, consoleUser) => planAclCreation(aclsOf(client, consoleUser), params),
+  ),
+  deleteAcl: change(acl, (one, client, consoleUser) => planAclRemoval(aclsOf(client, consoleUser), { filters: [one] })),
   checkAccess: query(question, async ({ operation, type, name, ...subject }, client) => {
-    const acls = await servedAcls(client).list();
-    const policy = await servedAcls(client).policy();
-    const table = new AclTable(acls, policy ?? { superUsers: [], allowsWithoutAcl: false });
-    const { isAllowed, rule } = table.explain(subject, operation, type, name);
-    const note = policy === null
-      ? " (by the ACLs alone: you may not see the brokers' settings, such as super.users)"
-      : policy.isTrial
-      ? " (in trial mode, the brokers allow what the ACLs deny)"
-      : "";
-    return { isAllowed, reason: rule + note };
+    if (parseAddress(subject.host) === null) throw new UsageError([`${subject.host} is not an IP address`]);
+    const { rules, notes } = await accessChecker(servedAcls(client));
+    const { isAllowed, rule } = rules.explain(subject, operation, type, name);
+    return { isAllowed, reason: [rule, ...notes.map((note) => `(${note})`)].join(" ") };
   }),
 };

@@ -1,22 +1,22 @@
 /** Backups. */
 
-import { CommandFailure } from "../../../../base/command_errors.ts";
-import { restoreBackedUpTopic, runBackup, unreadableRecords, verifyServedBackup } from "../../../operations/backup.ts";
+import * as z from "zod";
+import { planBackup, planVerification } from "../../../operations/changes/backup.ts";
+import { planCopy } from "../../../operations/changes/recovery.ts";
 import { backupHealth } from "../../../operations/health.ts";
 import { change, query, text, textsByName } from "./operation.ts";
-import { configsOf } from "./topics.ts";
+
+const acceptsLosses = z.boolean().default(false);
 
 export const backup = {
   backup: query({}, (_, client) => backupHealth(client)),
-  runBackup: change({}, (_, client) => runBackup(client)),
-  verifyBackup: change({ backup: text }, async ({ backup }, client) => {
-    const found = await verifyServedBackup(client, backup);
-    const lines = [...unreadableRecords(found), ...found.losses.map(({ key, problem }) => `${key} is ${problem}`)];
-    if (found.isComplete && lines.length === 0) return;
-    throw new CommandFailure([...found.verdict, ...lines.map((line) => `${line}.`)].join(" "));
-  }),
+  runBackup: change({ acceptsLosses }, (params, client) => planBackup(client, params)),
+  verifyBackup: change({ backup: text.nullable() }, (params, client) => planVerification(client, params)),
   restoreBackedUpTopic: change(
-    { backup: text, topic: text, newName: text, settings: textsByName.optional() },
-    (params, client) => restoreBackedUpTopic(client, { ...params, url: null, configs: configsOf(params.settings) }),
+    { backup: text.nullable(), topic: text, newName: text, settings: textsByName.optional(), acceptsLosses },
+    ({ backup, acceptsLosses, ...params }, client) => {
+      const kind = params.topic === params.newName ? "restore" : "clone";
+      return planCopy(client, { kind, ...params, from: { url: null, backup, acceptsLosses } });
+    },
   ),
 };

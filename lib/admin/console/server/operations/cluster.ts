@@ -9,8 +9,10 @@ import { nodeIdOf } from "../../../../cluster/membership/broker_record.ts";
 import { type BrokerRow, brokerRows, stateOfBroker } from "../../../../cluster/membership/cluster_report.ts";
 import { brokerIdOf } from "../../../../cluster/membership/worker_ids.ts";
 import type { ClusterClient } from "../../../../network/client/cluster_client.ts";
+import { planDrain, planDrainCancellation, planForgetting } from "../../../operations/changes/drain.ts";
+import { planRebalance } from "../../../operations/changes/rebalance.ts";
 import { clusterHealth } from "../../../operations/health.ts";
-import { forgetBroker, servedBrokers, servedPlacement } from "../../../operations/served_cluster.ts";
+import { servedBrokers, servedPlacement } from "../../../operations/served_cluster.ts";
 import type { Cluster, Volume } from "../../api.ts";
 import type { ConsoleUser } from "../console_user.ts";
 import { nullIfUnknown, totalRates } from "../measurements.ts";
@@ -43,7 +45,10 @@ async function picture(_: unknown, client: ClusterClient, consoleUser: ConsoleUs
         state: report ? stateOfBroker(report) : "up",
         isController: nodeId === controllerId,
         workers: workers.length,
-        rates: measured.length > 0 ? totalRates(measured.flatMap(({ topics }) => topics)) : null,
+        responds: workers.length > 0 && !workers.some((one) => measurements.isSilent(one.nodeId)),
+        rates: measured.length > 0 && measured.length === workers.length
+          ? totalRates(measured.flatMap(({ topics }) => topics))
+          : null,
       };
     }),
     topics: topics.filter(({ isInternal }) => !isInternal).map(({ name, partitions }) => ({
@@ -77,10 +82,11 @@ async function volume(_: unknown, client: ClusterClient, consoleUser: ConsoleUse
       syncP99Ms: null,
     }));
   // Brokers may mount a folder at different paths, but they list the folders in the same order.
-  const folders = (statuses[0]?.[1].folders ?? []).map(({ path, totalBytes, freeBytes }, at) => ({
+  const folders = (statuses[0]?.[1].folders ?? []).map(({ path, totalBytes, freeBytes, reserveBytes }, at) => ({
     path,
     totalBytes: nullIfUnknown(Number(totalBytes)),
     freeBytes: nullIfUnknown(Number(freeBytes)),
+    reserveBytes,
     brokers: [
       ...away,
       ...statuses.filter(([, { folders }]) => at < folders.length).map(([nodeId, { folders }]) => {
@@ -107,13 +113,10 @@ export const cluster = {
   }),
   cluster: query({}, picture),
   health: query({}, (_, client) => clusterHealth(client)),
-  forgetBroker: change({ nodeId: index }, ({ nodeId }, client) => forgetBroker(client, nodeId)),
+  forgetBroker: change({ nodeId: index }, (params, client) => planForgetting(client, params)),
   volume: query({}, volume),
-  drain: change({ nodeId: index }, ({ nodeId }, client) => servedPlacement(client).drain({ nodeId, action: "start" })),
-  cancelDrain: change(
-    { nodeId: index },
-    ({ nodeId }, client) => servedPlacement(client).drain({ nodeId, action: "cancel" }),
-  ),
+  drain: change({ nodeId: index }, (params, client) => planDrain(servedPlacement(client), params)),
+  cancelDrain: change({ nodeId: index }, (params, client) => planDrainCancellation(servedPlacement(client), params)),
   planRebalance: query(params, async (wanted, client) => {
     const { moves, shares } = await servedPlacement(client).rebalance({ ...wanted, dryRun: true });
     const visible = new Set((await client.metadata(null)).topics.map(({ name }) => name));
@@ -123,5 +126,5 @@ export const cluster = {
         .map(({ partition, from, to }) => ({ partition, from: nodeIdOf(from), to: nodeIdOf(to) })),
     };
   }),
-  rebalance: change(params, (wanted, client) => servedPlacement(client).rebalance(wanted)),
+  rebalance: change(params, (wanted, client) => planRebalance(servedPlacement(client), wanted)),
 };

@@ -1,20 +1,24 @@
 /** Groups, their lag and their offsets. */
 
 import * as z from "zod";
-import { groupReport } from "../../../operations/group_report.ts";
-import { deleteGroup, listGroups } from "../../../operations/groups.ts";
+import { type ClusterClient } from "../../../../network/client/cluster_client.ts";
+import { LATEST, offsetsAt } from "../../../../network/client/offsets.ts";
+import { planGroupDeletion, planReset } from "../../../operations/changes/groups.ts";
+import { type GroupReport, groupReport } from "../../../operations/group_report.ts";
+import { listGroups } from "../../../operations/groups.ts";
 import { existingTopics, partitionsOf } from "../../../operations/partitions.ts";
-import { commitResets, committedOf, planResets, requireEmptyGroup } from "../../../operations/reset_offsets.ts";
 import { brokerStatus } from "../../../operations/status.ts";
+import { type TopicPartition } from "../../api.ts";
 import { nullIfUnknown } from "../measurements.ts";
-import { change, list, offset, query, text, topicPartition } from "./operation.ts";
+import { change, list, offset, query, text } from "./operation.ts";
 
-const reset = {
-  group: text,
-  topics: list(text),
-  to: z.enum(["earliest", "latest", "time", "offset", "shift"]),
-  value: z.int(),
-};
+const target = z.discriminatedUnion("kind", [
+  z.object({ kind: z.enum(["earliest", "latest"]) }),
+  z.object({ kind: z.literal("offset"), offset }),
+  z.object({ kind: z.literal("shift"), by: z.int() }),
+  z.object({ kind: z.literal("time"), ms: offset }),
+  z.object({ kind: z.literal("offsets"), offsets: list(offset) }),
+]);
 
 /**
  * A group is as far behind as its slowest partition. The totals are unknown if the lag of a partition is, since its
@@ -32,6 +36,14 @@ function totals(committed: readonly { lag: number | null; lagSeconds: number | n
 
 function topicsOf(partitions: readonly { topic: string }[]): string[] {
   return [...new Set(partitions.map(({ topic }) => topic))];
+}
+
+/** Returns the partitions in which a group has read all that an open transaction lets it. */
+async function blockedPartitions(client: ClusterClient, offsets: GroupReport["offsets"]): Promise<TopicPartition[]> {
+  const lagging = offsets.filter(({ lag }) => lag);
+  const stableEnds = await offsetsAt(client.leaders(), lagging, LATEST, 1);
+  return lagging.filter(({ currentOffset }, at) => currentOffset! >= stableEnds[at])
+    .map(({ topic, partition }) => ({ topic, partition }));
 }
 
 export const groups = {
@@ -56,6 +68,7 @@ export const groups = {
       type,
       state,
       members,
+      blocked: await blockedPartitions(client, offsets),
       topics: topicsOf(offsets),
       // A null lag means a deleted partition or no commit: a missing leader would have failed the report.
       ...totals(offsets.filter(({ lag }) => lag !== null)),
@@ -72,24 +85,13 @@ export const groups = {
       .map(({ atMs, lag, lagMs }) => ({ atMs, lag, lagSeconds: nullIfUnknown(lagMs / 1000) }));
   }),
 
-  planReset: query(reset, async ({ group, topics, to: kind, value }, client) => {
-    const keys = partitionsOf(await existingTopics(client, topics));
-    const target = { kind, offset: value, by: value, ms: Math.max(0, value) };
-    const resets = await planResets(client, keys, await committedOf(client, group), target);
-    return resets.map((one) => ({
-      ...one,
-      currentOffset: one.currentOffset === null ? null : Number(one.currentOffset),
-    }));
-  }),
   resetOffsets: change(
-    { group: text, offsets: list(z.object({ ...topicPartition, newOffset: offset })) },
-    async (input, client) => {
-      await requireEmptyGroup(client, input.group);
-      await commitResets(client, input.group, input.offsets);
+    { group: text, topics: list(text), to: target },
+    async ({ group, topics, to }, client) => {
+      const partitions = partitionsOf(await existingTopics(client, topics));
+      const plan = await planReset(client, { group, partitions, to, mustExist: true });
+      return { ...plan, pinned: { group, topics, to: plan.pinned!.to } };
     },
   ),
-  deleteGroup: change({ group: text }, async ({ group }, client) => {
-    const refusal = await deleteGroup(client, group);
-    if (refusal !== null) throw refusal;
-  }),
+  deleteGroup: change({ group: text }, ({ group }, client) => planGroupDeletion(client, { groups: [group] })),
 };

@@ -6,21 +6,25 @@ import type { ClusterClient } from "../../../../network/client/cluster_client.ts
 import { RecordWriter } from "../../../../network/client/record_writer.ts";
 import { RegistryClient } from "../../../schemas/client.ts";
 import { RecordDecoder } from "../../../schemas/record_decoder.ts";
-import type { SearchEvent } from "../../api.ts";
 import type { ConsoleUser } from "../console_user.ts";
-import { readMessage, searchEvents, type Source } from "../messages/search.ts";
+import { readMessage, searchStep, type Source } from "../messages/search.ts";
 import { change, index, list, offset, query, text, topicPartition } from "./operation.ts";
 
-const searchSchema = z.object({
+const ranges = list(z.object({ partition: index, start: offset, end: offset }))
+  .refine((all) => new Set(all.map(({ partition }) => partition)).size === all.length).optional();
+const search = {
   topic: text,
   partition: index.nullable(),
   from: z.enum(["newest", "oldest", "offset", "time", "live"]),
   at: z.int(),
   filterIn: z.enum(["anywhere", "key", "value", "header", "expression"]),
   filter: z.string().max(1000),
-  rest: list(z.object({ partition: index, start: offset, end: offset }))
-    .refine((all) => new Set(all.map(({ partition }) => partition)).size === all.length).optional(),
-});
+  timeZone: text.optional(),
+  limit: z.int().min(1).max(5000),
+  rest: ranges,
+  after: ranges,
+  isDownload: z.boolean().optional(),
+};
 const record = {
   topic: text,
   partition: index.optional(),
@@ -37,23 +41,17 @@ function sourceOf(client: ClusterClient, { home }: ConsoleUser): Source {
   return { leaders: client.leaders(), decoder: new RecordDecoder(registry, systemClock) };
 }
 
-/** Runs a search on connections of its own. */
-export async function* search(consoleUser: ConsoleUser, input: unknown): AsyncGenerator<SearchEvent> {
-  const client = consoleUser.newClient();
-  try {
-    yield* searchEvents(sourceOf(client, consoleUser), searchSchema.parse(input));
-  } finally {
-    client.close();
-  }
-}
-
 export const messages = {
+  search: query(search, (input, client, consoleUser) => searchStep(sourceOf(client, consoleUser), input)),
   message: query(
     { ...topicPartition, offset },
     (input, client, consoleUser) => readMessage(sourceOf(client, consoleUser), input),
   ),
-  produce: change(record, ({ topic, headers, ...content }, client) => {
-    const writer = new RecordWriter(client.leaders(), systemRandom, topic);
-    return writer.write([{ ...content, headers: headers.map(([key, value]) => ({ key, value })) }]);
-  }),
+  produce: change(record, ({ topic, headers, ...content }, client) => ({
+    async run() {
+      const writer = new RecordWriter(client.leaders(), systemRandom, topic);
+      const [result] = await writer.write([{ ...content, headers: headers.map(([key, value]) => ({ key, value })) }]);
+      return { result, lines: [`Wrote 1 record to ${topic}/${result.partition}, at offset ${result.offset}.`] };
+    },
+  })),
 };

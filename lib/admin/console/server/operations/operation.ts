@@ -4,27 +4,37 @@ import * as z from "zod";
 import type { ClusterClient } from "../../../../network/client/cluster_client.ts";
 import { describeClusterRequest, describeClusterResponse } from "../../../../protocol/messages/describe_cluster.ts";
 import { operationBits } from "../../../../security/authorization/acl.ts";
+import { type Caller } from "../../../operations/changes/lockout.ts";
+import { type Plan } from "../../../operations/changes/plan.ts";
 import type { Changes, Input, Output, Queries, Right } from "../../api.ts";
 import type { ConsoleUser } from "../console_user.ts";
 
-export interface Operation<In, Out, IsChange = boolean> {
-  readonly isChange: IsChange;
+type Run<In, Out> = (input: In, client: ClusterClient, consoleUser: ConsoleUser) => Out | Promise<Out>;
+
+export interface Query<In, Out> {
   readonly input: z.ZodType;
-  readonly run: (input: In, client: ClusterClient, consoleUser: ConsoleUser) => Promise<Out>;
+  readonly run: Run<In, Out>;
+}
+
+export interface Change<In> {
+  readonly input: z.ZodType;
+  readonly plan: Run<In, Plan<unknown>>;
 }
 
 export type Operations =
-  & { [Name in keyof Queries]: Operation<Input<Name>, Output<Name>, false> }
-  & { [Name in keyof Changes]: Operation<Changes[Name], unknown, true> };
+  & { [Name in Exclude<keyof Queries, "may">]: Query<Input<Name>, Output<Name>> }
+  & { [Name in keyof Changes]: Change<Changes[Name]> };
 
-function definer<IsChange extends boolean>(isChange: IsChange) {
-  return <Shape extends z.ZodRawShape, Out>(shape: Shape, run: Operation<z.infer<z.ZodObject<Shape>>, Out>["run"]) => (
-    { isChange, input: z.object(shape), run }
-  );
+type InputOf<Shape extends z.ZodRawShape> = z.infer<z.ZodObject<Shape>>;
+
+export function query<Shape extends z.ZodRawShape, Out>(shape: Shape, run: Run<InputOf<Shape>, Out>) {
+  return { input: z.object(shape), run };
 }
 
-export const query = definer(false);
-export const change = definer(true);
+/** @param plan what it pins must fit `shape`, since the page sends that back */
+export function change<Shape extends z.ZodRawShape>(shape: Shape, plan: Run<InputOf<Shape>, Plan<unknown>>) {
+  return { input: z.object(shape), plan };
+}
 
 /** Fits a string of Kafka's protocol. */
 export const text = z.string().max(8000);
@@ -66,6 +76,10 @@ export async function describeCluster(client: ClusterClient, consoleUser: Consol
   const request = { includeClusterAuthorizedOperations: true, includeFencedBrokers: false };
   const reply = await client.any(describeClusterRequest, describeClusterResponse, request);
   return { clusterId: reply.clusterId, rights: rightsOf(reply.clusterAuthorizedOperations, consoleUser) };
+}
+
+export function callerOf(client: ClusterClient, { who }: ConsoleUser): Caller {
+  return { client, user: who.user };
 }
 
 export function byName(a: { readonly name: string }, b: { readonly name: string }): number {

@@ -1,31 +1,25 @@
 /** Topics and settings. Nothing is asked that the user may not know, since each refusal goes to the audit trail. */
 
 import * as z from "zod";
-import { withoutUnit } from "../../../../base/units.ts";
 import { brokerSetting } from "../../../../config/settings.ts";
 import { topicSetting } from "../../../../config/topic_settings.ts";
-import { BrokerRefusal } from "../../../../network/client/broker_refusal.ts";
 import type { ClusterClient } from "../../../../network/client/cluster_client.ts";
 import { EARLIEST, LATEST, offsetsAt } from "../../../../network/client/offsets.ts";
 import { partitionKey } from "../../../../partition_state.ts";
-import { createPartitionsRequest, createPartitionsResponse } from "../../../../protocol/messages/create_partitions.ts";
-import { createTopicsRequest, createTopicsResponse } from "../../../../protocol/messages/create_topics.ts";
-import { deleteTopicsRequest, deleteTopicsResponse } from "../../../../protocol/messages/delete_topics.ts";
 import { describeConfigsRequest, describeConfigsResponse } from "../../../../protocol/messages/describe_configs.ts";
 import { metadataRequest, metadataResponse } from "../../../../protocol/messages/metadata.ts";
 import { ZERO_UUID } from "../../../../protocol/schema.ts";
-import { alterConfigs, describeConfigs, ResourceType } from "../../../operations/configs.ts";
-import { deleteRecordsBefore, existingTopics, partitionsOf } from "../../../operations/partitions.ts";
+import { planRecordDeletion } from "../../../operations/changes/records.ts";
+import { planSettings } from "../../../operations/changes/settings.ts";
+import { planTopicAlteration, planTopicCreation, planTopicDeletion } from "../../../operations/changes/topics.ts";
+import { describeConfigs, ResourceType } from "../../../operations/configs.ts";
+import { requireSuccess } from "../../../operations/jobs.ts";
 import type { Retention, Topic } from "../../api.ts";
 import type { ConsoleUser } from "../console_user.ts";
 import { nullIfUnknown, totalRates } from "../measurements.ts";
-import { byName, change, index, list, offset, query, rightsOf, text, textsByName } from "./operation.ts";
+import { byName, change, index, list, query, rightsOf, text, textsByName, topicPartition } from "./operation.ts";
 
 const owner = { kind: z.enum(["topic", "broker"]), name: text };
-
-function check([first]: readonly { name: string | null; errorCode: number; errorMessage?: string | null }[]): void {
-  if (first.errorCode !== 0) throw new BrokerRefusal(`topic ${first.name}`, first.errorCode, first.errorMessage);
-}
 
 async function retentionsOf(client: ClusterClient, names: readonly string[]): Promise<Map<string, Retention>> {
   const limitKeys = ["retention.ms", "retention.bytes", "segment.ms", "segment.bytes", "internal.segment.bytes"];
@@ -49,14 +43,15 @@ async function describe(name: string | null, client: ClusterClient, consoleUser:
     allowAutoTopicCreation: false,
     includeTopicAuthorizedOperations: true,
   });
-  if (name !== null) check(metadata.topics);
+  if (name !== null) requireSuccess(`topic ${name}`, { ...metadata.topics[0], errorMessage: null }, "Describe");
   const topics = metadata.topics.map((one) => ({
     ...one,
     name: one.name!,
     rights: rightsOf(one.topicAuthorizedOperations, consoleUser),
   }));
+  const nodeIds = await client.nodeIds();
   const [statuses, retentions] = await Promise.all([
-    consoleUser.measurements.statuses(await client.nodeIds(), { includeSizes: true }),
+    consoleUser.measurements.statuses(nodeIds, { includeSizes: true }),
     retentionsOf(client, topics.filter(({ rights }) => rights.includes("DescribeConfigs")).map(({ name }) => name)),
   ]);
   const sizes = new Map(
@@ -81,7 +76,7 @@ async function describe(name: string | null, client: ClusterClient, consoleUser:
       partitionCount: partitions.length,
       bytes: total("bytes"),
       messages: total("offsets"),
-      rates: statuses.size === 0 ? null : totalRates(traffic.get(name) ?? []),
+      rates: statuses.size < nodeIds.length ? null : totalRates(traffic.get(name) ?? []),
       retention: retentions.get(name) ?? null,
     };
   });
@@ -107,35 +102,15 @@ export const topics = {
       return partitions.map((partition, at) => ({ partition, start: starts[at], end: ends[at] }));
     },
   ),
-  createTopic: change({ topic: text, partitions: z.int32(), settings: textsByName }, async (input, client) => {
-    const configs = configsOf(input.settings);
-    const topics = [{
-      name: input.topic,
-      numPartitions: input.partitions,
-      replicationFactor: -1,
-      assignments: [],
-      configs,
-    }];
-    check(
-      (await client.any(createTopicsRequest, createTopicsResponse, { topics, timeoutMs: client.timeoutMs })).topics,
-    );
-  }),
-  addPartitions: change({ topic: text, partitions: index }, async ({ topic: name, partitions: count }, client) => {
-    const request = { topics: [{ name, count, assignments: null }], timeoutMs: client.timeoutMs, validateOnly: false };
-    check((await client.any(createPartitionsRequest, createPartitionsResponse, request)).results);
-  }),
-  deleteTopic: change({ topic: text }, async ({ topic: name }, client) => {
-    const request = { topics: [{ name, topicId: ZERO_UUID }], topicNames: [name], timeoutMs: client.timeoutMs };
-    check((await client.any(deleteTopicsRequest, deleteTopicsResponse, request)).responses);
-  }),
+  createTopic: change(
+    { topic: text, partitions: index.optional(), settings: textsByName },
+    ({ topic, ...params }, client) => planTopicCreation(client, { topics: [topic], ...params }),
+  ),
+  addPartitions: change({ topic: text, partitions: index }, (params, client) => planTopicAlteration(client, params)),
+  deleteTopic: change({ topic: text }, ({ topic }, client) => planTopicDeletion(client, { topics: [topic] })),
   deleteRecords: change(
-    { topic: text, partition: index.optional(), beforeOffset: offset.optional() },
-    async ({ topic, partition, beforeOffset = LATEST }, client) => {
-      const all = partitionsOf(await existingTopics(client, [topic]));
-      const keys = partition === undefined ? all : [{ topic, partition }];
-      const { failure } = await deleteRecordsBefore(client, keys.map((key) => ({ ...key, offset: beforeOffset })));
-      if (failure) throw failure;
-    },
+    { cuts: list(z.object({ ...topicPartition, offset: z.int().min(LATEST) })) },
+    (params, client) => planRecordDeletion(client, params),
   ),
   settings: query(
     owner,
@@ -148,11 +123,6 @@ export const topics = {
   alterSetting: change(
     { ...owner, setting: text, value: text.nullable() },
     ({ kind, name, setting, value }, client) =>
-      alterConfigs(client, { type: ResourceType[kind], name }, new Map([[setting, value]]), false),
+      planSettings(client, { resources: [{ type: ResourceType[kind], name }], changes: { [setting]: value } }),
   ),
 };
-
-/** Returns the settings of a new topic as requests take them. */
-export function configsOf(settings: Record<string, string> = {}): { name: string; value: string }[] {
-  return Object.entries(settings).map(([name, value]) => ({ name, value: withoutUnit(name, value) }));
-}

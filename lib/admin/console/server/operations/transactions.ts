@@ -1,10 +1,11 @@
 /** Open and hanging transactions. */
 
 import { ClusterClient } from "../../../../network/client/cluster_client.ts";
-import { abortHanging, findHangingTransactions } from "../../../operations/hanging_transactions.ts";
+import { planAbort, planHangingAbort } from "../../../operations/changes/transactions.ts";
+import { findHangingTransactions } from "../../../operations/hanging_transactions.ts";
 import { nullIfUnreachable } from "../../../operations/health.ts";
 import { partitionsOf } from "../../../operations/partitions.ts";
-import { describeTransaction, fenceProducer, listTransactions } from "../../../operations/transactions.ts";
+import { describeTransaction, listTransactions } from "../../../operations/transactions.ts";
 import type { Transaction } from "../../api.ts";
 import { change, offset, query, text, topicPartition } from "./operation.ts";
 
@@ -13,7 +14,7 @@ async function transactionsOf(client: ClusterClient, nodeId: number): Promise<Tr
   return await Array.fromAsync(await listTransactions(client, {}, [nodeId]), async (listed) => {
     const one = isOpen(listed) ? await describeTransaction(client, listed.transactionalId) : null;
     const openMs = one?.startedAtMs && isOpen(one) ? Math.max(0, Date.now() - one.startedAtMs) : null;
-    return { ...listed, partitions: [], ...one, openMs };
+    return { ...listed, partitions: [], startedAtMs: null, ...one, openMs };
   });
 }
 
@@ -32,11 +33,11 @@ export const transactions = {
       await findHangingTransactions(client, partitionsOf((await client.metadata(null)).topics), olderThanMs),
   ),
   abortTransaction: change(
-    { transactionalId: text },
-    ({ transactionalId }, client) => fenceProducer(client, transactionalId),
+    { transactionalId: text, startedAtMs: offset.nullish() },
+    (params, client) => planAbort(client, params),
   ),
   abortHanging: change(
     { ...topicPartition, startOffset: offset },
-    ({ topic, partition, startOffset }, client) => abortHanging(client, { topic, partition }, startOffset),
+    (params, client) => planHangingAbort(client, params),
   ),
 };

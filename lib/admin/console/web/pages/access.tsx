@@ -3,13 +3,15 @@
 import { useState } from "preact/hooks";
 import type { Acl } from "../../../../security/authorization/acl.ts";
 import type { AccessQuestion, Output, User } from "../../api.ts";
-import { useAccount } from "../navigation.ts";
-import { Action, Choice, Field, Form } from "../parts/forms.tsx";
+import { onCluster, useAccount } from "../navigation.ts";
+import { Action } from "../parts/action.tsx";
+import { Choice, Field, Form } from "../parts/forms.tsx";
 import { Badge, Loaded, Page, Section } from "../parts/layout.tsx";
 import { Quotas } from "../parts/quotas.tsx";
 import { Table } from "../parts/table.tsx";
-import { change, query, useQuery } from "../server.ts";
+import { query, useQuery } from "../server.ts";
 
+const needs = onCluster("Alter");
 const operations = [
   "Read",
   "Write",
@@ -66,8 +68,8 @@ export function AccessPage() {
   return (
     <Page title="Access">
       <Acls />
-      <Users mayAlter={rights.includes("Alter")} />
-      {rights.includes("DescribeConfigs") && <Quotas mayAlter={rights.includes("AlterConfigs")} />}
+      <Users />
+      {rights.includes("DescribeConfigs") && <Quotas />}
     </Page>
   );
 }
@@ -87,30 +89,31 @@ export function Acls({ topic }: { topic?: string }) {
   );
 }
 
-/** Grants all that one kind of client needs. Read and Write imply Describe. */
-function Grant({ topic }: { topic?: string }) {
-  const [role, setRole] = useState("Consumer");
-  const grant = ({ user, reads, writes, group, transactionalId, application }: Record<string, string>) => {
-    const allow = (operation: string, type: string, names = "") =>
-      names.split(",").map((name) => name.trim()).filter((name) => name !== "").map((name): Acl => ({
-        ...questionOf({ user, host: "*", operation, type, name: name.replace(/(?<=.)\*$/, "") }),
-        patternType: /.\*$/.test(name) ? "prefix" : "literal",
-        permission: "Allow",
-      }));
-    // Kafka Streams names its internal topics and its transactions after the application.
-    const own = application && `${application.trim()}-*`;
-    return change("createAcls", {
-      acls: [
-        ...allow("Read", "topic", reads),
-        ...allow("Write", "topic", writes),
-        ...allow("Read", "group", group ?? application),
-        ...allow("Write", "transactionalId", transactionalId ?? own),
-        ...allow("All", "topic", own),
-      ],
-    });
+/** Returns all that one kind of client needs. Read and Write imply Describe. */
+function grantOf({ user, reads, writes, group, transactionalId, application }: Record<string, string>) {
+  const allow = (operation: string, type: string, names = "") =>
+    (names === "" ? [] : names.replace(/(?<=\w), *$/, "").split(",")).map((name) => name.trim()).map((name): Acl => ({
+      ...questionOf({ user, host: "*", operation, type, name: name.replace(/(?<=.)\*$/, "") }),
+      patternType: /.\*$/.test(name) ? "prefix" : "literal",
+      permission: "Allow",
+    }));
+  // Kafka Streams names its internal topics and its transactions after the application.
+  const own = application && `${application.trim()}-*`;
+  return {
+    acls: [
+      ...allow("Read", "topic", reads),
+      ...allow("Write", "topic", writes),
+      ...allow("Read", "group", group ?? application),
+      ...allow("Write", "transactionalId", transactionalId ?? own),
+      ...allow("All", "topic", own),
+    ],
   };
+}
+
+function GrantFields({ topic }: { topic?: string }) {
+  const [role, setRole] = useState("Consumer");
   return (
-    <Action label="Grant" subject="a role" run={grant}>
+    <>
       <Field label="User" name="user" placeholder="alice" required />
       <Choice<string>
         label="Role"
@@ -131,7 +134,7 @@ function Grant({ topic }: { topic?: string }) {
       {role === "Producer" && <Field label="Transactional IDs" name="transactionalId" placeholder="None" />}
       {role === "Streams application" && <Field label="Application ID" name="application" required />}
       <small>Separate names with commas. A name that ends with * is a prefix.</small>
-    </Action>
+    </>
   );
 }
 
@@ -154,22 +157,26 @@ function Question() {
 }
 
 function AclList({ acls, topic }: { acls: Acl[]; topic?: string }) {
-  const mayAlter = useAccount().rights.includes("Alter");
   const resource = (acl: Acl) => `${spoken(acl.type)} ${acl.patternType === "prefix" ? "with prefix " : ""}${acl.name}`;
-  const create = ({ permission, patternType = "literal", ...values }: Record<string, string>) =>
-    change("createAcls", { acls: [{ ...questionOf(values), permission, patternType } as Acl] });
-  const remove = (acl: Acl) =>
-    mayAlter && (
-      <Action label="Delete" subject="ACL" isDangerous run={() => change("deleteAcl", acl)}>
-        <p>
-          No longer {spoken(acl.permission)} {acl.principal} the operation “{spoken(acl.operation)}” on {resource(acl)}.
-        </p>
-      </Action>
-    );
-  const add = mayAlter && (
+  const ruleOf = ({ permission, patternType = "literal", ...values }: Record<string, string>) => (
+    { acls: [{ ...questionOf(values), permission, patternType } as Acl] }
+  );
+  const remove = (acl: Acl) => (
+    <Action
+      label="Delete"
+      subject="ACL"
+      isDangerous
+      needs={needs}
+      name="deleteAcl"
+      input={() => acl}
+    />
+  );
+  const add = (
     <>
-      <Grant topic={topic} />
-      <Action label="Add ACL" run={create}>
+      <Action label="Grant" subject="a role" needs={needs} name="createAcls" input={grantOf}>
+        <GrantFields topic={topic} />
+      </Action>
+      <Action label="Add ACL" needs={needs} name="createAcls" input={ruleOf}>
         <Choice label="Permission" name="permission" options={choices(["Allow", "Deny"])} />
         <QuestionFields isRule topic={topic} />
       </Action>
@@ -208,7 +215,7 @@ function AclList({ acls, topic }: { acls: Acl[]; topic?: string }) {
   );
 }
 
-function Users({ mayAlter }: { mayAlter: boolean }) {
+function Users() {
   const password = () => (
     <Field
       label="Password"
@@ -219,34 +226,34 @@ function Users({ mayAlter }: { mayAlter: boolean }) {
     />
   );
   const answer = useQuery("users", {});
-  const create = ({ user, password }: Record<string, string>) => {
-    if (answer.data?.some(({ name }) => name === user)) throw new Error(`${user} already exists.`);
-    return change("setPassword", { user, password });
-  };
-  const actions = ({ name: user }: User) =>
-    mayAlter && (
-      <>
-        <Action
-          label="Set password"
-          subject={`of ${user}`}
-          run={({ password }) => change("setPassword", { user, password })}
-        >
-          {password()}
-        </Action>{" "}
-        <Action label="Delete" subject={user} isDangerous run={() => change("deleteUser", { user })}>
-          <p>The user can no longer authenticate. Their ACLs stay.</p>
-        </Action>
-      </>
-    );
+  const actions = ({ name: user }: User) => (
+    <>
+      <Action
+        label="Set password"
+        subject={`of ${user}`}
+        needs={needs}
+        name="setPassword"
+        input={({ password }) => ({ user, password, isNew: false })}
+      >
+        {password()}
+      </Action>{" "}
+      <Action label="Delete" subject={user} isDangerous needs={needs} name="deleteUser" input={() => ({ user })} />
+    </>
+  );
   return (
     <Section
       title="Users"
-      actions={mayAlter && (
-        <Action label="Create user" run={create}>
+      actions={
+        <Action
+          label="Create user"
+          needs={needs}
+          name="setPassword"
+          input={({ user, password }) => ({ user, password, isNew: true })}
+        >
           <Field label="Name" name="user" required />
           {password()}
         </Action>
-      )}
+      }
     >
       <Loaded answer={answer}>
         {(users) => (

@@ -1,30 +1,33 @@
 /** The cluster: who leads what, what has moved, and rebalancing. */
 
 import { useState } from "preact/hooks";
-import type { Cluster, Move, Rates } from "../../api.ts";
-import { link, useAccount } from "../navigation.ts";
+import { type Cluster, type Move, type Rates, type RebalanceParams } from "../../api.ts";
+import { link, onCluster, useAccount } from "../navigation.ts";
+import { Action } from "../parts/action.tsx";
 import { Chart } from "../parts/chart.tsx";
 import { ClusterDiagram } from "../parts/cluster_diagram.tsx";
-import { Check, Choice, DialogButton, Form } from "../parts/forms.tsx";
+import { Check, Choice } from "../parts/forms.tsx";
 import { ClusterVerdict, Verdict } from "../parts/health.tsx";
 import { Badge, Bar, Figures, Loaded, Page, Section, State } from "../parts/layout.tsx";
 import { Settings } from "../parts/settings.tsx";
 import { Table } from "../parts/table.tsx";
-import { change, useQuery } from "../server.ts";
+import { useQuery } from "../server.ts";
 import { byteRate, count, counted, duration, perSecond, sum, timeOfDay } from "../words.ts";
 
 export function ClusterPage() {
   const answer = useQuery("cluster", {}, 500);
-  const mayAlter = useAccount().rights.includes("Alter");
-  return (
-    <Page
-      title="Cluster"
-      actions={mayAlter && (
-        <DialogButton label="Rebalance">
-          <Rebalance />
-        </DialogButton>
-      )}
+  const rebalance = (
+    <Action
+      label="Rebalance"
+      needs={onCluster("Alter")}
+      name="rebalance"
+      input={({ by, release }) => rebalanceOf(by, Boolean(release))}
     >
+      <Rebalance />
+    </Action>
+  );
+  return (
+    <Page title="Cluster" actions={rebalance}>
       <ClusterVerdict />
       <Loaded answer={answer}>{(cluster) => <Overview cluster={cluster} />}</Loaded>
     </Page>
@@ -33,11 +36,13 @@ export function ClusterPage() {
 
 function Overview({ cluster }: { cluster: Cluster }) {
   const { brokers, topics, moves } = cluster;
-  const up = brokers.filter(({ state }) => state !== "down" && state !== "stopped").map(({ nodeId }) => nodeId);
+  const up = brokers.filter(({ state, responds }) => responds && state !== "down" && state !== "stopped").map((
+    { nodeId },
+  ) => nodeId);
   const leaders = topics.flatMap(({ leaders }) => leaders);
   const offline = leaders.filter((leader) => !up.includes(leader)).length;
   const total = (name: keyof Rates) =>
-    brokers.some(({ rates }) => rates) ? sum(brokers, ({ rates }) => rates?.[name]) : null;
+    brokers.every(({ rates, workers }) => rates || workers === 0) ? sum(brokers, ({ rates }) => rates?.[name]) : null;
   return (
     <>
       <Figures
@@ -116,20 +121,24 @@ function Moves({ moves }: { moves: Move[] }) {
   );
 }
 
+function rebalanceOf(by: string, release: boolean): RebalanceParams {
+  return { by: by as RebalanceParams["by"] || undefined, release };
+}
+
 function Rebalance() {
   const [by, setBy] = useState<"" | "count" | "load">("");
   const [release, setRelease] = useState(false);
-  const params = { by: by || undefined, release };
-  const plan = useQuery("planRebalance", params, 5000);
+  const plan = useQuery("planRebalance", rebalanceOf(by, release), 5000);
   return (
-    <Form submit="Rebalance" isDisabled={!plan.data} run={() => change("rebalance", params)}>
+    <>
       <Choice
         label="Balance by"
+        name="by"
         options={{ "": "The current policy", count: "Number of partitions", load: "Throughput" }}
         value={by}
         set={setBy}
       />
-      <Check label="Also move partitions whose leader was chosen by hand" set={setRelease} />
+      <Check label="Also move partitions whose leader was chosen by hand" name="release" set={setRelease} />
       <Loaded answer={plan}>
         {({ moves, shares }) => (
           <>
@@ -164,7 +173,7 @@ function Rebalance() {
           </>
         )}
       </Loaded>
-    </Form>
+    </>
   );
 }
 

@@ -1,14 +1,15 @@
 /** Consumer groups: members, lag, and resetting offsets. */
 
 import { useState } from "preact/hooks";
-import type { Group, Reset, ResetTarget } from "../../api.ts";
-import { link, useAccount } from "../navigation.ts";
+import type { Group, ResetTarget } from "../../api.ts";
+import { link } from "../navigation.ts";
+import { Action } from "../parts/action.tsx";
 import { Chart } from "../parts/chart.tsx";
-import { Action, Choice, DialogButton, Field, Form } from "../parts/forms.tsx";
+import { Choice, Field } from "../parts/forms.tsx";
 import { Badge, Bar, Figures, Loaded, Page, Section } from "../parts/layout.tsx";
 import { Table } from "../parts/table.tsx";
-import { change, useQuery } from "../server.ts";
-import { count, counted, partitionList, seconds, sum } from "../words.ts";
+import { useQuery } from "../server.ts";
+import { count, instantOf, partitionList, seconds, sum, timeZone } from "../words.ts";
 
 const ALL_TOPICS = "All topics";
 const targets = {
@@ -64,18 +65,31 @@ export function GroupList({ topic }: { topic?: string }) {
 
 export function GroupPage({ name }: { name: string }) {
   const answer = useQuery("group", { group: name }, 1000);
-  const remove = async () => {
-    await change("deleteGroup", { group: name });
-    location.assign(link("groups"));
-  };
-  const actions = !useAccount().isReadOnly && answer.data && (
+  const { data: group } = answer;
+  const actions = group && (
     <>
-      <Action label="Delete" subject={name} isDangerous run={remove}>
-        <p>This deletes the group and its committed offsets. It cannot be undone.</p>
+      <Action
+        label="Delete"
+        subject={name}
+        isDangerous
+        needs={{ operation: "Delete", type: "group", name }}
+        name="deleteGroup"
+        input={() => ({ group: name })}
+        onDone={() => location.assign(link("groups"))}
+      />
+      <Action
+        label="Reset offsets"
+        isDangerous
+        needs={{ operation: "Read", type: "group", name }}
+        name="resetOffsets"
+        input={({ topic, ...values }) => ({
+          group: name,
+          topics: topic === ALL_TOPICS ? group.topics : [topic],
+          to: targetOf(values),
+        })}
+      >
+        <ResetFields topics={group.topics} />
       </Action>
-      <DialogButton label="Reset offsets">
-        <ResetForm group={answer.data} />
-      </DialogButton>
     </>
   );
   return (
@@ -100,6 +114,12 @@ function GroupDetails({ group }: { group: Group }) {
   return (
     <>
       <Figures of={{ State: state, Members: count(members.length), Lag: count(lag), Behind: seconds(lagSeconds) }} />
+      {group.blocked.length > 0 && (
+        <p class="card warn">
+          An <a href={link("transactions")}>open transaction</a> holds back read_committed consumers in{" "}
+          {partitionList(group.blocked)}.
+        </p>
+      )}
       <div class="columns">
         <Chart
           title="Lag in messages"
@@ -217,49 +237,21 @@ function Queue({ group: { offsets, members } }: { group: Group }) {
   );
 }
 
-/** Commits exactly the offsets that the preview shows. */
-function ResetForm({ group: { name: group, topics, members } }: { group: Group }) {
-  const [topic, setTopic] = useState(ALL_TOPICS);
-  const [{ to, value }, setTarget] = useState({ to: "earliest" as ResetTarget, value: 0 });
-  const plan = useQuery("planReset", { group, topics: topic === ALL_TOPICS ? topics : [topic], to, value }, 60_000);
-  const shift = ({ currentOffset, newOffset }: Reset) => newOffset - (currentOffset ?? newOffset);
-  const set = (text: string) => setTarget({ to, value: (to === "time" ? Date.parse(text) : parseInt(text)) || 0 });
+function targetOf({ kind, value }: Record<string, string>): ResetTarget {
+  if (kind === "time") return { kind, ms: instantOf(value) };
+  if (kind === "offset") return { kind, offset: Number(value) };
+  return kind === "shift" ? { kind, by: Number(value) } : { kind: kind as "earliest" | "latest" };
+}
+
+function ResetFields({ topics }: { topics: string[] }) {
+  const [to, setTo] = useState<ResetTarget["kind"]>("earliest");
   return (
-    <Form
-      submit="Reset offsets"
-      isDangerous
-      isDisabled={!plan.data || members.length > 0}
-      run={() => change("resetOffsets", { group, offsets: plan.data! })}
-    >
-      <Choice label="Topic" options={[ALL_TOPICS, ...topics]} value={topic} set={setTopic} />
-      <Choice label="Reset to" options={targets} value={to} set={(to) => setTarget({ to, value: 0 })} />
-      {to === "time" && <Field label="Time" type="datetime-local" required set={set} />}
-      {to === "offset" && <Field label="Offset" type="number" min={0} required set={set} />}
-      {to === "shift" && <Field label="Shift" type="number" placeholder="-100 goes back" required set={set} />}
-      <Loaded answer={plan}>
-        {(resets) => (
-          <>
-            <p role="status">
-              The group would read <strong>{counted(sum(resets, (one) => Math.max(0, -shift(one))), "message")}</strong>
-              {" "}
-              again, and skip <strong>{count(sum(resets, (one) => Math.max(0, shift(one))))}</strong>.
-            </p>
-            <Table
-              name="new offsets"
-              rows={resets}
-              pageSize={6}
-              keyOf={(one) => `${one.topic}/${one.partition}`}
-              columns={[
-                { title: "Partition", value: (one) => `${one.topic}/${one.partition}` },
-                { title: "Now", value: (one) => one.currentOffset, format: count },
-                { title: "After", value: (one) => one.newOffset, format: count },
-                { title: "Change", value: shift, format: count },
-              ]}
-            />
-          </>
-        )}
-      </Loaded>
-      {members.length > 0 && <p class="problem">Stop the group's members first, or they would undo the reset.</p>}
-    </Form>
+    <>
+      <Choice label="Topic" name="topic" options={[ALL_TOPICS, ...topics]} />
+      <Choice label="Reset to" name="kind" options={targets} value={to} set={setTo} />
+      {to === "time" && <Field label={`Time in ${timeZone}`} name="value" type="datetime-local" required />}
+      {to === "offset" && <Field label="Offset" name="value" type="number" min={0} required />}
+      {to === "shift" && <Field label="Shift" name="value" type="number" placeholder="-100 goes back" required />}
+    </>
   );
 }

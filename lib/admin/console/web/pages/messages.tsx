@@ -1,17 +1,17 @@
 /** Searches and follows a topic. The search is part of the address, so that it can be shared. */
 
 import { useEffect, useRef, useState } from "preact/hooks";
-import type { Message, OffsetRange, Search, SearchEvent } from "../../api.ts";
+import type { Message, Search } from "../../api.ts";
+import { type Download, saveMessages } from "../message_files.ts";
 import { link } from "../navigation.ts";
 import { Choice, Field, Form } from "../parts/forms.tsx";
 import { Badge, Problem } from "../parts/layout.tsx";
-import { downloadMessages, exportMessages, MessageDialog, Preview } from "../parts/message.tsx";
+import { MessageDialog, Preview } from "../parts/message.tsx";
 import { Table } from "../parts/table.tsx";
-import { search } from "../server.ts";
-import { bytes, count, counted, dateTime, localTime } from "../words.ts";
+import { type Found, PAGE, useSearch } from "../use_search.ts";
+import { bytes, count, counted, dateTime, instantOf, localTime, timeZone } from "../words.ts";
 
-const MAX_ROWS = 1000;
-const MAX_LIVE_ROWS = 200;
+const PAGE_ROWS = 1000;
 /**
  * For a topic with more partitions than this, the initial view reads only the first partition, because a search makes
  * the brokers open every partition that it reads.
@@ -28,49 +28,9 @@ function searchOf(topic: string, { partition, from, at, filterIn, filter = "" }:
     at: Number(at) || 0,
     filterIn: filterIn in scopes ? filterIn as Search["filterIn"] : "anywhere",
     filter,
+    timeZone,
+    limit: PAGE,
   };
-}
-
-function useSearch(wanted: Search) {
-  const [state, setState] = useState<SearchEvent & { isRunning?: boolean; error?: Error }>({
-    messages: [],
-    scanned: 0,
-    isRunning: true,
-  });
-  const running = useRef<AbortController | null>(null);
-  const stop = () => {
-    running.current?.abort();
-    setState((last) => ({ ...last, isRunning: false }));
-  };
-  const run = async (rest?: OffsetRange[]) => {
-    running.current?.abort();
-    const { signal } = running.current = new AbortController();
-    let messages = rest ? state.messages : [];
-    const before = rest ? state.scanned : 0;
-    setState({ messages, rest, scanned: before, isRunning: true });
-    try {
-      for await (const event of search({ ...wanted, rest }, signal)) {
-        if (signal.aborted) return;
-        messages = wanted.from === "live"
-          ? [...event.messages.toReversed(), ...messages].slice(0, MAX_LIVE_ROWS)
-          : [...messages, ...event.messages].slice(-MAX_ROWS);
-        setState({ rest, ...event, messages, scanned: before + event.scanned, isRunning: true });
-      }
-    } catch (error) {
-      if (!signal.aborted) setState((last) => ({ ...last, error: error as Error }));
-    }
-    if (!signal.aborted) stop();
-  };
-  useEffect(() => {
-    const again = () => void run();
-    again();
-    if (wanted.from === "newest") addEventListener("refresh", again);
-    return () => {
-      removeEventListener("refresh", again);
-      running.current?.abort();
-    };
-  }, [wanted]);
-  return { ...state, stop, more: () => run(state.rest) };
 }
 
 export function Messages({ topic, partitionCount }: { topic: string; partitionCount: number }) {
@@ -79,7 +39,10 @@ export function Messages({ topic, partitionCount }: { topic: string; partitionCo
     searchOf(topic, Object.fromEntries(new URLSearchParams(location.hash.split("?")[1] ?? unasked)));
   const [wanted, setWanted] = useState(addressed);
   const [opened, setOpened] = useState<Message | null>(null);
-  const { messages, scanned, skipped, rest, isRunning, error, stop, more } = useSearch(wanted);
+  const [listed, setListed] = useState<Message[]>([]);
+  const { found, stop, more } = useSearch(wanted);
+  const { messages, rest, scope, isRunning, error } = found;
+  const isWhole = rest?.length === 0;
   const submit = (values: Record<string, string>) => {
     const given = Object.entries(values).filter(([, value]) => value !== "");
     history.replaceState(null, "", `${link("topics", topic)}?${new URLSearchParams(given)}`);
@@ -103,38 +66,33 @@ export function Messages({ topic, partitionCount }: { topic: string; partitionCo
       <div class="heading">
         <p class="muted" role="status" aria-live={isRunning ? "off" : "polite"}>
           {isRunning && <Badge tone="good">{isLive ? "following" : "searching"}</Badge>}{" "}
-          {counted(messages.length, "message")}
-          {wanted.filter !== "" && `, ${count(scanned)} searched`}
-          {Boolean(skipped) && `, ${count(skipped)} came too fast to show`}
-          {rest?.length === 0 && ". There are no more."}
+          {found.matches > messages.length && `The latest ${messages.length} of `}
+          {counted(found.matches, "message")}
+          {wanted.filter !== "" && `, ${count(found.searched)} searched`}
+          {isWhole && !found.heldBack && !(found.undecoded && wanted.filter) && ". There are no more."}
         </p>
         <div class="row quiet">
           {isRunning && <button type="button" onClick={stop}>Stop</button>}
-          <Form
-            submit="Download"
-            isInline
-            isDisabled={messages.length === 0}
-            run={() => downloadMessages(topic, messages)}
-          />
-          <Form
-            submit="Export CSV"
-            isInline
-            isDisabled={messages.length === 0}
-            run={() => exportMessages(topic, messages)}
-          />
+          {scope && found.matches > 0 && <Downloads search={wanted} scope={scope} />}
         </div>
       </div>
+      <Omissions found={found} isFiltered={wanted.filter !== ""} />
       <Table
         name="messages"
         rows={messages}
-        pageSize={MAX_ROWS}
+        pageSize={PAGE_ROWS}
         keyOf={(one) => `${one.partition}/${one.offset}`}
+        onShow={setListed}
         onPick={setOpened}
         empty={isRunning
           ? isLive ? "Waiting for new messages…" : "Searching…"
-          : rest?.length
+          : isWhole
+          ? "No messages found."
+          : rest
           ? "Nothing so far. Load more to continue the search."
-          : "No messages found."}
+          : isLive && !error
+          ? "No new messages have come."
+          : "The search has not finished."}
         columns={[
           {
             title: "Time",
@@ -158,10 +116,62 @@ export function Messages({ topic, partitionCount }: { topic: string; partitionCo
           { title: "Size", value: (one) => one.value?.size, format: bytes, class: "wide tight muted" },
         ]}
       />
-      {Boolean(rest?.length) && (
-        <button type="button" aria-disabled={isRunning} onClick={() => isRunning || more()}>Load more</button>
+      {!isLive && !isWhole && (rest || !(isRunning || error)) && (
+        <button
+          type="button"
+          aria-disabled={isRunning}
+          onClick={() => isRunning || more()}
+        >
+          Load more
+        </button>
       )}
-      {opened && <MessageDialog topic={topic} messages={messages} opened={opened} open={setOpened} />}
+      {opened && <MessageDialog topic={topic} messages={listed} opened={opened} open={setOpened} />}
+    </>
+  );
+}
+
+/** Says what the list leaves out, and why. */
+function Omissions(
+  { found: { skipped, heldBack, undecoded, problem }, isFiltered }: { found: Found; isFiltered: boolean },
+) {
+  return (
+    <>
+      {skipped > 0 && (
+        <p class="warn">Up to {counted(skipped, "message")} came too fast to show. A download has them.</p>
+      )}
+      {Boolean(heldBack) && (
+        <p class="warn">
+          Up to {counted(heldBack!, "message")} cannot be read until an{" "}
+          <a href={link("transactions")}>open transaction</a> ends.
+        </p>
+      )}
+      {isFiltered && undecoded > 0 && (
+        <p class="warn">{counted(undecoded, "message")} could only be searched as bytes: {problem}</p>
+      )}
+    </>
+  );
+}
+
+function Downloads({ search, scope }: Pick<Download, "search" | "scope">) {
+  const [saved, setSaved] = useState<number | null>(null);
+  const running = useRef<AbortController | null>(null);
+  useEffect(() => () => running.current?.abort(), [search]);
+  const button = (label: string, format: Download["format"]) => {
+    const run = () => {
+      const { signal } = running.current = new AbortController();
+      setSaved(0);
+      return saveMessages({ search, scope, format, signal, onProgress: setSaved })
+        .catch((error) => signal.aborted || Promise.reject(error)).finally(() => setSaved(null));
+    };
+    return <Form submit={label} isInline isDisabled={saved !== null} run={run} />;
+  };
+  return (
+    <>
+      {saved !== null && (
+        <button type="button" onClick={() => running.current!.abort()}>Cancel after {counted(saved, "message")}</button>
+      )}
+      {button("Download", "JSON")}
+      {button("Export CSV", "CSV")}
     </>
   );
 }
@@ -179,7 +189,7 @@ function SearchForm({ initial, submit }: { initial: Search; submit(values: Recor
     <Form
       submit={from === "live" ? "Follow" : "Search"}
       isInline
-      run={({ time, ...values }) => submit(time ? { ...values, at: `${Date.parse(time)}` } : values)}
+      run={({ time, ...values }) => submit(time ? { ...values, at: `${instantOf(time)}` } : values)}
     >
       <Choice label="From" name="from" options={starts} value={from} set={setFrom} />
       {from === "offset" && (
@@ -193,7 +203,13 @@ function SearchForm({ initial, submit }: { initial: Search; submit(values: Recor
         />
       )}
       {from === "time" && (
-        <Field label="Time" name="time" type="datetime-local" defaultValue={localTime(startMs).slice(0, 16)} required />
+        <Field
+          label={`Time in ${timeZone}`}
+          name="time"
+          type="datetime-local"
+          defaultValue={localTime(startMs).slice(0, 16)}
+          required
+        />
       )}
       <Field
         label="Partition"

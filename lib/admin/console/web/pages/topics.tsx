@@ -3,11 +3,12 @@
 import { useState } from "preact/hooks";
 import type { Topic } from "../../api.ts";
 import { link, useAccount } from "../navigation.ts";
-import { Action, Check, Choice, Field, parseKeyValueLines } from "../parts/forms.tsx";
+import { Action } from "../parts/action.tsx";
+import { Check, Choice, Field, OtherSettings, parseKeyValueLines, settingsOf } from "../parts/forms.tsx";
 import { Badge, Figures, Loaded, Page } from "../parts/layout.tsx";
 import { Settings } from "../parts/settings.tsx";
 import { Table } from "../parts/table.tsx";
-import { change, useQuery } from "../server.ts";
+import { useQuery } from "../server.ts";
 import { byteRate, bytes, count, perSecond, retention } from "../words.ts";
 import { Acls } from "./access.tsx";
 import { GroupList } from "./groups.tsx";
@@ -22,20 +23,29 @@ const retentions: Record<string, Record<string, string>> = {
   "The latest value of each key": { "cleanup.policy": "compact" },
 };
 
-async function create({ topic, partitions, keep, more }: Record<string, string>) {
-  const settings = { ...retentions[keep], ...Object.fromEntries(parseKeyValueLines(more)) };
-  await change("createTopic", { topic, partitions: Number(partitions || -1), settings });
-  location.assign(link("topics", topic));
+function creationOf({ topic, partitions, keep, settings }: Record<string, string>) {
+  return { topic, partitions: optional(partitions), settings: { ...retentions[keep], ...settingsOf(settings) } };
+}
+
+function optional(text: string): number | undefined {
+  return text === "" ? undefined : Number(text);
 }
 
 export function TopicsPage() {
   const [showsInternal, setShowsInternal] = useState(false);
-  const actions = !useAccount().isReadOnly && (
-    <Action label="Create topic" isPrimary run={create}>
+  const actions = (
+    <Action
+      label="Create topic"
+      isPrimary
+      needs={{ operation: "Create", type: "topic" }}
+      name="createTopic"
+      input={creationOf}
+      onDone={({ topic }) => location.assign(link("topics", topic))}
+    >
       <Field label="Name" name="topic" required />
       <Field label="Partitions" name="partitions" type="number" min={1} placeholder="The brokers' default" />
       <Choice label="Keep" name="keep" options={Object.keys(retentions)} />
-      <Field label="More settings" name="more" rows={2} placeholder="name=value, one per line" />
+      <OtherSettings />
     </Action>
   );
   return (
@@ -118,50 +128,44 @@ export function TopicPage({ name, tab }: { name: string; tab: string }) {
   );
 }
 
-function TopicActions({ topic: { name: topic, rights, partitionCount } }: { topic: Topic }) {
-  const confirm = (name: string) => {
-    if (name !== topic) throw new Error(`That is not “${topic}”.`);
-  };
-  const optional = (text: string) => text === "" ? undefined : Number(text);
-  const cut = ({ confirmation, partition, before }: Record<string, string>) => {
-    confirm(confirmation);
-    return change("deleteRecords", { topic, partition: optional(partition), beforeOffset: optional(before) });
-  };
-  const remove = async ({ confirmation }: Record<string, string>) => {
-    confirm(confirmation);
-    await change("deleteTopic", { topic });
-    location.assign(link("topics"));
-  };
-  const produce = ({ key, value, headers, partition, tombstone }: Record<string, string>) =>
-    change("produce", {
-      topic,
-      partition: optional(partition),
-      key: key || null,
-      value: tombstone ? null : value,
-      headers: parseKeyValueLines(headers),
-    });
+function TopicActions({ topic: { name: topic, rights, partitionCount, partitions } }: { topic: Topic }) {
+  const cutsOf = ({ partition, before }: Record<string, string>) => ({
+    cuts: (partition === "" ? partitions : [{ partition: Number(partition) }])
+      .map(({ partition }) => ({ topic, partition, offset: optional(before) ?? -1 })),
+  });
+  const recordOf = ({ key, value, headers, partition, tombstone }: Record<string, string>) => ({
+    topic,
+    partition: optional(partition),
+    key: key || null,
+    value: tombstone ? null : value,
+    headers: parseKeyValueLines(headers),
+  });
   return (
     <>
       {rights.includes("Delete") && (
-        <Action label="Delete" subject={topic} isDangerous run={remove}>
-          <p>This deletes the topic and all its messages. While it is listed under Snapshots, it can be undeleted.</p>
-          <Field label="Type the topic's name" name="confirmation" required />
-        </Action>
+        <Action
+          label="Delete"
+          subject={topic}
+          isDangerous
+          name="deleteTopic"
+          input={() => ({ topic })}
+          typedName={topic}
+          onDone={() => location.assign(link("topics"))}
+        />
       )}
       {rights.includes("Delete") && (
-        <Action label="Delete messages" isDangerous run={cut}>
+        <Action label="Delete messages" isDangerous name="deleteRecords" input={cutsOf} typedName={topic}>
           <p>The topic stays. Only a snapshot or a backup can bring the messages back.</p>
           <Field label="Partition" name="partition" type="number" min={0} placeholder="All" />
           <Field label="Before offset" name="before" type="number" min={0} placeholder="The end" />
-          <Field label="Type the topic's name" name="confirmation" required />
         </Action>
       )}
       {rights.includes("Alter") && (
         <Action
           label="Add partitions"
-          run={({ total }) => change("addPartitions", { topic, partitions: Number(total) })}
+          name="addPartitions"
+          input={({ total }) => ({ topic, partitions: Number(total) })}
         >
-          <p>Keys will map to other partitions than before. Partitions cannot be removed.</p>
           <Field
             label="New total"
             name="total"
@@ -173,7 +177,7 @@ function TopicActions({ topic: { name: topic, rights, partitionCount } }: { topi
         </Action>
       )}
       {rights.includes("Write") && (
-        <Action label="Produce" subject="a message" isPrimary run={produce}>
+        <Action label="Produce" subject="a message" isPrimary name="produce" input={recordOf}>
           <Field label="Key" name="key" placeholder="None" />
           <Field label="Value" name="value" rows={6} />
           <Check label="Send a tombstone instead" name="tombstone" />
@@ -188,8 +192,9 @@ function TopicActions({ topic: { name: topic, rights, partitionCount } }: { topi
 /** Asks only for the offsets that are shown, because a broker opens a partition to answer. */
 function Partitions({ topic }: { topic: Topic }) {
   const [partitions, setPartitions] = useState<number[]>([]);
-  const { data } = useQuery("offsets", { topic: topic.name, partitions });
-  const rangeOf = (row: { partition: number }) => data?.find(({ partition }) => partition === row.partition);
+  const { data, error } = useQuery("offsets", { topic: topic.name, partitions });
+  const rangeOf = (row: { partition: number }) =>
+    error ? undefined : data?.find(({ partition }) => partition === row.partition);
   return (
     <Table
       name="partitions"

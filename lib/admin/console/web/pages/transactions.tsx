@@ -2,25 +2,25 @@
 
 import { useState } from "preact/hooks";
 import type { HangingTransaction, Transaction } from "../../api.ts";
-import { useAccount } from "../navigation.ts";
-import { Action, Field, Form } from "../parts/forms.tsx";
+import { onCluster } from "../navigation.ts";
+import { Action } from "../parts/action.tsx";
+import { Field, Form } from "../parts/forms.tsx";
 import { Badge, Loaded, Page, Section } from "../parts/layout.tsx";
 import { Table } from "../parts/table.tsx";
-import { change, query, useQuery } from "../server.ts";
+import { query, useQuery } from "../server.ts";
 import { count, dateTime, duration, partitionList } from "../words.ts";
 
 export function TransactionsPage() {
-  const { isReadOnly } = useAccount();
-  const abort = ({ transactionalId, state }: Transaction) =>
-    !isReadOnly && state === "Ongoing" && (
+  const abort = ({ transactionalId, state, startedAtMs }: Transaction) =>
+    state === "Ongoing" && (
       <Action
         label="Abort"
         subject={transactionalId}
         isDangerous
-        run={() => change("abortTransaction", { transactionalId })}
-      >
-        <p>This discards the transaction's messages and fences its producer.</p>
-      </Action>
+        needs={{ operation: "Write", type: "transactionalId", name: transactionalId }}
+        name="abortTransaction"
+        input={() => ({ transactionalId, startedAtMs })}
+      />
     );
   return (
     <Page title="Transactions" note="An open transaction holds back the read_committed consumers of its partitions.">
@@ -44,12 +44,14 @@ export function TransactionsPage() {
                   title: "Transactional ID",
                   value: (one) =>
                     one.transactionalId,
+                  class: "name",
                 },
                 {
                   title: "State",
                   value: (one) =>
                     one.state,
                   show: (one) => <Badge tone={one.openMs === null ? "plain" : "warn"}>{one.state}</Badge>,
+                  class: "wide",
                 },
                 { title: "Open for", value: (one) => one.openMs, format: duration },
                 { title: "Producer", value: (one) => one.producerId, format: String, class: "wide" },
@@ -67,18 +69,17 @@ export function TransactionsPage() {
 
 function Hanging() {
   const [found, setFound] = useState<HangingTransaction[] | null>(null);
-  const { isReadOnly } = useAccount();
-  const abort = (one: HangingTransaction) => {
-    const run = async () => {
-      await change("abortHanging", one);
-      setFound(found!.filter((other) => other !== one));
-    };
-    return !isReadOnly && (
-      <Action label="Abort" subject={`in ${one.topic}/${one.partition}`} isDangerous run={run}>
-        <p>This discards the transaction's messages in this partition.</p>
-      </Action>
-    );
-  };
+  const abort = (one: HangingTransaction) => (
+    <Action
+      label="Abort"
+      subject={`in ${one.topic}/${one.partition}`}
+      isDangerous
+      needs={onCluster("Alter")}
+      name="abortHanging"
+      input={() => one}
+      onDone={() => setFound((all) => all!.filter((other) => other !== one))}
+    />
+  );
   return (
     <Section
       title="Hanging transactions"

@@ -17,21 +17,21 @@ function when(ms: number | null): string {
   return ms === null ? "–" : ms > DECADE_MS ? "not within 10 years" : `in ${duration(ms)}`;
 }
 
-function Space({ total, free, isFull }: { total: number; free: number; isFull: boolean }) {
-  const fraction = 1 - free / total;
-  const topics = useQuery("topics", {}, 5000).data;
-  const leftMs = topics?.every(({ rates }) => rates) ? msUntilFull(topics, free) : null;
+/** @param room the free bytes above the reserve */
+function Space({ total, free, room, isFull }: { total: number; free: number; room: number; isFull: boolean }) {
+  const { data: topics, error } = useQuery("topics", {}, 5000);
+  const leftMs = !error && topics?.every(({ rates }) => rates) ? msUntilFull(topics, room) : null;
   return (
     <>
       <Figures
         of={{
-          "Used": <span class={fraction > 0.9 ? "bad" : ""}>{Math.round(100 * fraction)} %</span>,
+          "Room for records": <span class={room < total / 10 ? "bad" : ""}>{bytes(room)}</span>,
           "Free": bytes(free),
           "Capacity": bytes(total),
-          "Full": isFull ? <span class="bad">now</span> : when(leftMs),
+          "Producers refused": isFull ? <span class="bad">now</span> : when(leftMs),
         }}
       />
-      <Bar fraction={fraction} />
+      <Bar fraction={1 - room / total} />
       <small>
         The forecast assumes that the topics you can see are all here, and grow at their current rates until retention
         sets in.
@@ -41,7 +41,7 @@ function Space({ total, free, isFull }: { total: number; free: number; isFull: b
 }
 
 function FolderSection({ folder }: { folder: Folder }) {
-  const { path, totalBytes, freeBytes, brokers } = folder;
+  const { path, totalBytes, freeBytes, reserveBytes, brokers } = folder;
   const syncs = Object.fromEntries(brokers.map((one) => [`Broker ${one.nodeId}`, one.syncP99Ms]));
   return (
     <Section title={path}>
@@ -49,6 +49,7 @@ function FolderSection({ folder }: { folder: Folder }) {
         <Space
           total={totalBytes}
           free={freeBytes}
+          room={Math.max(0, freeBytes - reserveBytes)}
           isFull={brokers.some(({ state }) => state === "full")}
         />
       )}

@@ -1,36 +1,65 @@
 /** The copy of the volume in an object store. */
 
 import type { BackupStatus } from "../../api.ts";
-import { useAccount } from "../navigation.ts";
-import { change, useQuery } from "../server.ts";
+import { onCluster } from "../navigation.ts";
+import { useQuery } from "../server.ts";
 import { bytes, dateTime, duration } from "../words.ts";
-import { Action, Field } from "./forms.tsx";
+import { Action } from "./action.tsx";
+import { Check, Choice, Field, OtherSettings, settingsOf } from "./forms.tsx";
 import { Figures, Loaded, Problem, Section } from "./layout.tsx";
-import { RestoredSettings, settingsOf } from "./restored_settings.tsx";
 import { Table } from "./table.tsx";
 
-function actionsOf({ id: backup }: { id: string }) {
-  const restore = ({ topic, newName, settings }: Record<string, string>) =>
-    change("restoreBackedUpTopic", { backup, topic, newName: newName || topic, settings: settingsOf(settings) });
+const LOSS = "(--accept-data-loss)";
+
+function BackupActions({ backups }: BackupStatus) {
+  const needs = onCluster("Alter");
+  const bases = backups.toReversed().map(({ id, takenMs }) => [id, `The base backup of ${dateTime(takenMs, 0, 19)}`]);
+  const which = (
+    <Choice<string> label="Backup" name="backup" options={{ "": "The latest state", ...Object.fromEntries(bases) }} />
+  );
   return (
     <>
-      <Action label="Verify" subject={backup} run={() => change("verifyBackup", { backup })}>
+      <Action label="Verify" needs={needs} name="verifyBackup" input={({ backup }) => ({ backup: backup || null })}>
         <p>This reads the whole backup, and lists any records that cannot be read back.</p>
+        {which}
       </Action>
-      <Action label="Restore" subject={`a topic from ${backup}`} run={restore}>
+      <Action
+        label="Restore a topic"
+        needs={needs}
+        name="restoreBackedUpTopic"
+        input={({ backup, topic, newName, settings, loss }) => ({
+          backup: backup || null,
+          topic,
+          newName: newName || topic,
+          settings: settingsOf(settings),
+          acceptsLosses: Boolean(loss),
+        })}
+      >
         <Field label="Topic" name="topic" required />
         <Field label="New name" name="newName" placeholder="the same" />
-        <RestoredSettings />
+        {which}
+        <OtherSettings />
+        <Check label={`Continue without missing data ${LOSS}`} name="loss" />
+      </Action>
+      <Action
+        label="Back up now"
+        needs={needs}
+        name="runBackup"
+        input={({ loss }) => ({ acceptsLosses: Boolean(loss) })}
+      >
+        <p>This uploads what has changed since the latest backup.</p>
+        <Check label={`Give up what the volume has lost ${LOSS}`} name="loss" />
       </Action>
     </>
   );
 }
 
-function Backups({ status, mayAlter }: { status: BackupStatus; mayAlter: boolean }) {
-  const { ageMs, intervalMs, backups, running, problems, neededUrls } = status;
+function Backups({ status }: { status: BackupStatus }) {
+  const { ageMs, intervalMs, backups, running, problems, notes, neededUrls } = status;
   return (
     <>
       {problems.map((text) => <Problem key={text} error={new Error(text)} />)}
+      {notes.map((text) => <p key={text} class="muted">{text}</p>)}
       {neededUrls.map((url) => <p key={url}>The cluster still needs {url}.</p>)}
       <Figures
         of={{
@@ -48,7 +77,6 @@ function Backups({ status, mayAlter }: { status: BackupStatus; mayAlter: boolean
           { title: "Taken", value: (one) => dateTime(one.takenMs) },
           { title: "ID", value: (one) => one.id, class: "wide" },
           { title: "Size", value: (one) => one.bytes, format: bytes },
-          { title: "Actions", show: (one) => mayAlter && actionsOf(one), class: "actions" },
         ]}
       />
     </>
@@ -57,19 +85,14 @@ function Backups({ status, mayAlter }: { status: BackupStatus; mayAlter: boolean
 
 export function BackupSection() {
   const answer = useQuery("backup", {});
-  const mayAlter = useAccount().rights.includes("Alter");
-  const run = answer.data?.url && mayAlter && (
-    <Action label="Back up now" run={() => change("runBackup", {})}>
-      <p>This uploads what has changed since the latest backup.</p>
-    </Action>
-  );
+  const actions = answer.data?.url && <BackupActions {...answer.data} />;
   return (
-    <Section title="Backup" note={answer.data?.url} actions={run}>
+    <Section title="Backup" note={answer.data?.url} actions={actions}>
       <Loaded answer={answer}>
         {(status) =>
           status.url === null
             ? <p class="empty">The volume has the only copy. Set backup.url on the brokers.</p>
-            : <Backups status={status} mayAlter={mayAlter} />}
+            : <Backups status={status} />}
       </Loaded>
     </Section>
   );

@@ -2,11 +2,11 @@
 
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { Broker, Cluster } from "../../api.ts";
-import { link, useAccount } from "../navigation.ts";
-import { change } from "../server.ts";
+import { link, onCluster, useAccount } from "../navigation.ts";
 import { byteRate, counted } from "../words.ts";
+import { Action } from "./action.tsx";
 import { colorOf } from "./chart.tsx";
-import { Action } from "./forms.tsx";
+import {} from "./forms.tsx";
 import { State } from "./layout.tsx";
 import { PartitionMap } from "./partition_map.ts";
 
@@ -88,6 +88,7 @@ function BrokerHeading({ broker }: { broker: Broker }) {
   const isDraining = state === "draining" || state === "drained";
   const { rights } = useAccount();
   const title = `Broker ${nodeId}`;
+  const ofBroker = { subject: `broker ${nodeId}`, needs: onCluster("Alter"), input: () => ({ nodeId }) };
   return (
     <div>
       <div class="heading">
@@ -95,41 +96,11 @@ function BrokerHeading({ broker }: { broker: Broker }) {
           <h2>
             {rights.includes("DescribeConfigs") ? <a href={link("cluster", nodeId)}>{title}</a> : title}
           </h2>
-          <State is={state} />
+          <State is={state === "up" && !broker.responds ? "not responding" : state} />
         </div>
-        {rights.includes("Alter") && isDraining && (
-          <Action
-            label="Cancel drain"
-            subject={`of broker ${nodeId}`}
-            run={() => change("cancelDrain", { nodeId })}
-          >
-            <p>The broker will be assigned partitions again.</p>
-          </Action>
-        )}
-        {rights.includes("Alter") && (state === "down" || state === "stopped") && (
-          <Action
-            label="Forget"
-            subject={`broker ${nodeId}`}
-            run={() => change("forgetBroker", { nodeId })}
-          >
-            <p>
-              This unregisters a broker that has been removed permanently. No data is lost, and the broker can join
-              again.
-            </p>
-          </Action>
-        )}
-        {rights.includes("Alter") && state === "up" && (
-          <Action
-            label="Drain"
-            subject={`broker ${nodeId}`}
-            run={() => change("drain", { nodeId })}
-          >
-            <p>
-              Its partitions move to the other brokers. No data is copied. It stays drained, also after a restart, until
-              you cancel the drain.
-            </p>
-          </Action>
-        )}
+        {isDraining && <Action label="Cancel drain" {...ofBroker} subject={`of broker ${nodeId}`} name="cancelDrain" />}
+        {(state === "down" || state === "stopped") && <Action label="Forget" {...ofBroker} name="forgetBroker" />}
+        {state === "up" && <Action label="Drain" {...ofBroker} name="drain" />}
       </div>
       <small class="clip">
         {broker.address}

@@ -59,10 +59,13 @@ export function Check({ label, name, set }: { label: string; name?: string; set?
   );
 }
 
+export function valuesOf(form: HTMLFormElement): Record<string, string> {
+  return Object.fromEntries(new FormData(form)) as Record<string, string>;
+}
+
 interface FormProps {
   /** The label of the button. */
   submit: string;
-  isDangerous?: boolean;
   isDisabled?: boolean;
   isInline?: boolean;
   /** Receives the values by field name. The form shows any error that is thrown. */
@@ -70,8 +73,8 @@ interface FormProps {
   children?: ComponentChildren;
 }
 
-/** A form. Success closes the dialog around it. */
-export function Form({ submit, isDangerous, isDisabled, isInline, run, children }: FormProps) {
+/** A form that changes nothing in the cluster. */
+export function Form({ submit, isDisabled, isInline, run, children }: FormProps) {
   const [{ isBusy, error }, setState] = useState<{ isBusy?: boolean; error?: Error }>({});
   const onSubmit = async (event: Event) => {
     event.preventDefault();
@@ -79,9 +82,8 @@ export function Form({ submit, isDangerous, isDisabled, isInline, run, children 
     const form = event.target as HTMLFormElement;
     setState({ isBusy: true });
     try {
-      await run(Object.fromEntries(new FormData(form)) as Record<string, string>);
+      await run(valuesOf(form));
       setState({});
-      form.closest("dialog")?.close();
     } catch (error) {
       setState({ error: error as Error });
     }
@@ -90,7 +92,7 @@ export function Form({ submit, isDangerous, isDisabled, isInline, run, children 
     <form class={isInline ? "inline" : "stack"} onSubmit={onSubmit}>
       {children}
       <Problem error={error} />
-      <button type="submit" class={isDangerous ? "danger" : "primary"} disabled={isDisabled} aria-disabled={isBusy}>
+      <button type="submit" class="primary" disabled={isDisabled} aria-disabled={isBusy}>
         {submit}
       </button>
     </form>
@@ -121,42 +123,21 @@ export function Dialog({ title, isWide, onClose, children }: {
   );
 }
 
-interface OpenerProps {
-  label: string;
-  /** What the action applies to; appended to the title. */
-  subject?: string;
-  isPrimary?: boolean;
-  children: ComponentChildren;
-}
-
-/** A button that opens a dialog. */
-export function DialogButton({ label, subject, isPrimary, children }: OpenerProps) {
-  const [isOpen, setOpen] = useState(false);
-  const title = subject === undefined ? label : `${label} ${subject}`;
-  return (
-    <>
-      <button type="button" class={isPrimary ? "primary" : ""} aria-label={title} onClick={() => setOpen(true)}>
-        {label}
-      </button>
-      {isOpen && <Dialog title={title} onClose={() => setOpen(false)}>{children}</Dialog>}
-    </>
-  );
-}
-
-/** A button that opens a form in a dialog. */
-export function Action(props: OpenerProps & Omit<FormProps, "submit"> & { submit?: string }) {
-  return (
-    <DialogButton {...props}>
-      <Form submit={props.label} {...props} />
-    </DialogButton>
-  );
-}
-
 /** Parses lines of `name=value`. @throws {Error} */
 export function parseKeyValueLines(text: string): [string, string][] {
   return text.split(/\r?\n/).filter((line) => line.trim() !== "").map((line) => {
     const equals = line.indexOf("=");
     if (equals < 1) throw new Error(`Expected name=value, but found: ${line}`);
-    return [line.slice(0, equals).trim(), line.slice(equals + 1)];
+    return [line.slice(0, equals).trim(), line.slice(equals + 1).trim()];
   });
+}
+
+/** The settings of a topic that is created, or comes back. */
+export function OtherSettings() {
+  return <Field label="Other settings" name="settings" rows={2} placeholder="name=value, one per line" />;
+}
+
+/** Parses the field of {@link OtherSettings}. @throws {Error} */
+export function settingsOf(text: string): Record<string, string> {
+  return Object.fromEntries(parseKeyValueLines(text));
 }

@@ -43,7 +43,7 @@ export function Verdict({ subject, reasons, warnings }: { subject: string } & Pi
                 </details>
               ),
             },
-            { title: "Broker", value: (one) => one.nodeId, format: String },
+            { title: "Reported by", value: (one) => one.nodeId, format: String },
             { title: "Times", value: (one) => one.count, format: count, class: "wide" },
             { title: "Last", value: (one) => one.atMs, show: (one) => dateTime(one.atMs, 0, 19), class: "wide tight" },
           ]}

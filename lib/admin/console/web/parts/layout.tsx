@@ -4,6 +4,7 @@ import type { ComponentChildren } from "preact";
 import { useEffect, useRef } from "preact/hooks";
 import { link } from "../navigation.ts";
 import type { QueryResult } from "../server.ts";
+import { timeOfDay } from "../words.ts";
 
 interface Titled {
   title: string;
@@ -58,6 +59,7 @@ export function Loaded<T>({ answer, children }: { answer: QueryResult<T>; childr
   return (
     <>
       <Problem error={answer.error} />
+      {answer.error && answer.atMs && <p class="warn">What follows is as of {timeOfDay(answer.atMs)}.</p>}
       {answer.data !== undefined ? children(answer.data) : !answer.error && <p class="empty">Loading…</p>}
     </>
   );

@@ -2,7 +2,7 @@
 
 import { useEffect, useMemo, useState } from "preact/hooks";
 import type { Message, Payload } from "../../api.ts";
-import { save, saveCsv } from "../download.ts";
+import { save } from "../download.ts";
 import { consumeLine, produceLine } from "../kcat.ts";
 import { useAccount } from "../navigation.ts";
 import { query, type QueryResult } from "../server.ts";
@@ -14,7 +14,8 @@ import { Table } from "./table.tsx";
 const MAX_SHOWN = 32 * 1024;
 const MAX_INDENT = 40;
 
-function whole(topic: string, message: Message): Promise<Message> {
+/** Returns all of a message that may have been shortened for a list. */
+export function whole(topic: string, message: Message): Promise<Message> {
   const { partition, offset, isCut } = message;
   return isCut ? query("message", { topic, partition, offset }) : Promise.resolve(message);
 }
@@ -28,29 +29,6 @@ function bytesOf(base64: string) {
   return new Uint8Array(text.length).map((_, at) => text.charCodeAt(at));
 }
 
-/** Saves complete messages as JSON lines. Binary data is `{ base64 }`. */
-export async function downloadMessages(topic: string, messages: Message[]): Promise<void> {
-  const plain = (one: Payload | null) => one && (one.format === "binary" ? { base64: one.base64 } : one.text);
-  const lines: string[] = [];
-  for (const message of messages) {
-    const { partition, offset, timestamp, key, value, headers } = await whole(topic, message);
-    const content = { key: plain(key), value: plain(value), headers: headers.map(([name, one]) => [name, plain(one)]) };
-    lines.push(`${JSON.stringify({ topic, partition, offset, timestamp, ...content })}\n`);
-  }
-  save(`${topic}.jsonl`, lines);
-}
-
-/** Saves complete messages as CSV. Binary data is in base64. */
-export async function exportMessages(topic: string, messages: Message[]): Promise<void> {
-  const plain = (one: Payload | null) => one?.format === "binary" ? one.base64 : one?.text;
-  const rows = await Array.fromAsync(messages, async (message) => {
-    const { partition, offset, timestamp, key, value, headers } = await whole(topic, message);
-    const pairs = JSON.stringify(headers.map(([name, one]) => [name, plain(one)]));
-    return [partition, offset, new Date(timestamp).toJSON(), plain(key), plain(value), pairs];
-  });
-  saveCsv(topic, [["Partition", "Offset", "Time", "Key", "Value", "Headers"], ...rows]);
-}
-
 /** Indents and colours JSON by its tokens. Parsing it would round large numbers, and fail on a shortened text. */
 function prettyJson(text: string) {
   let depth = 0;
@@ -62,6 +40,10 @@ function prettyJson(text: string) {
     if (token === ":") return ": ";
     return all[at + 1] === ":" ? token : <span key={at} class={token[0] === '"' ? "good" : "literal"}>{token}</span>;
   });
+}
+
+function hexOf(data: Uint8Array): string {
+  return Array.from(data, (byte) => byte.toString(16).padStart(2, "0")).join("");
 }
 
 function hexDump(data: Uint8Array): string {
@@ -84,12 +66,12 @@ export function Preview({ payload, length = 200 }: { payload: Payload | null; le
   );
 }
 
-function Copy({ label, text }: { label: string; text: string }) {
+function Copy({ label, text }: { label: string; text(): string }) {
   const [isCopied, setCopied] = useState(false);
   const copy = async () => {
     // Browsers offer the clipboard only on localhost and over HTTPS.
-    if (!isSecureContext) return void prompt(label, text);
-    await navigator.clipboard.writeText(text);
+    if (!isSecureContext) return void prompt(label, text());
+    await navigator.clipboard.writeText(text());
     setCopied(true);
   };
   return <button type="button" onClick={copy} onBlur={() => setCopied(false)}>{label}{isCopied && " ✓"}</button>;
@@ -125,7 +107,15 @@ function PayloadView({ title, payload, file }: { title: string; payload: Payload
               </button>
             ))}
           </div>
-          <Copy label="Copy" text={text} />
+          <Copy
+            label="Copy"
+            text={() =>
+              view === "JSON"
+                ? text
+                : view === "Hex"
+                ? hexOf(bytesOf(base64))
+                : new TextDecoder().decode(bytesOf(base64))}
+          />
           <button type="button" onClick={() => save(file, [bytesOf(base64)])}>Download</button>
         </div>
       </div>
@@ -146,7 +136,7 @@ export function MessageDialog({ topic, messages, opened, open }: {
   open(message: Message | null): void;
 }) {
   const title = `${topic}/${opened.partition} at offset ${opened.offset}`;
-  const at = messages.indexOf(opened);
+  const at = messages.findIndex(({ partition, offset }) => partition === opened.partition && offset === opened.offset);
   const step = (label: string, to?: Message) => (
     <button
       type="button"
@@ -160,7 +150,7 @@ export function MessageDialog({ topic, messages, opened, open }: {
     <Dialog title={title} isWide onClose={() => open(null)}>
       <div class="heading small">
         <p class="muted">{dateTime(opened.timestamp)}</p>
-        <div class="row">{step("Previous", messages[at - 1])}{step("Next", messages[at + 1])}</div>
+        <div class="row">{step("Previous", messages[at - 1])}{step("Next", at < 0 ? undefined : messages[at + 1])}</div>
       </div>
       <MessageView key={title} topic={topic} listed={opened} />
     </Dialog>
@@ -172,6 +162,7 @@ function MessageView({ topic, listed }: { topic: string; listed: Message }) {
   const [answer, setAnswer] = useState<QueryResult<Message>>({});
   useEffect(() => void whole(topic, listed).then((data) => setAnswer({ data }), (error) => setAnswer({ error })), []);
   const { partition, offset } = listed;
+  const read = consumeLine(kcat, topic, listed);
   const again = useMemo(() => answer.data && produceLine(kcat, topic, answer.data), [answer]);
   const part = (title: string, payload: Payload | null) =>
     payload === null
@@ -200,8 +191,8 @@ function MessageView({ topic, listed }: { topic: string; listed: Message }) {
             />
           )}
           <div class="row">
-            <Copy label="Copy kcat line to read it" text={consumeLine(kcat, topic, listed)} />
-            {again && <Copy label="Copy kcat line to produce it" text={again} />}
+            {read && <Copy label="Copy kcat line to read it" text={() => read} />}
+            {again && <Copy label="Copy kcat line to produce it" text={() => again} />}
           </div>
         </>
       )}

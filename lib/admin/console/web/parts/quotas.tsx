@@ -1,9 +1,11 @@
 /** The quotas of users, client ids and addresses. */
 
 import type { Quota } from "../../api.ts";
-import { change, useQuery } from "../server.ts";
+import { onCluster } from "../navigation.ts";
+import { useQuery } from "../server.ts";
 import { byteRate } from "../words.ts";
-import { Action, Choice, Field } from "./forms.tsx";
+import { Action } from "./action.tsx";
+import { Choice, Field } from "./forms.tsx";
 import { Loaded, Section } from "./layout.tsx";
 import { Table } from "./table.tsx";
 
@@ -19,29 +21,28 @@ function holderOf({ holder }: Quota): string {
   return Object.entries(holder).map(([type, name]) => `${type} ${name ?? "*"}`).join(", ");
 }
 
-function set({ quota, value, ...fields }: Record<string, string>) {
-  const given = Object.entries(fields).filter(([, name]) => name !== "");
-  return change("alterQuota", {
-    holder: Object.fromEntries(given.map(([type, name]) => [type, name === "*" ? null : name])),
-    quota,
-    value,
-  });
+function quotaOf({ quota, value, ...fields }: Record<string, string>) {
+  return { holder: Object.fromEntries(Object.entries(fields).filter(([, name]) => name !== "")), quota, value };
 }
 
-export function Quotas({ mayAlter }: { mayAlter: boolean }) {
-  const remove = (one: Quota) =>
-    mayAlter && (
-      <Action
-        label="Delete"
-        subject={`${one.quota} of ${holderOf(one)}`}
-        isDangerous
-        run={() => change("alterQuota", { ...one, value: null })}
-      >
-        <p>A default applies instead, if there is one.</p>
-      </Action>
-    );
-  const add = mayAlter && (
-    <Action label="Set quota" run={set}>
+export function Quotas() {
+  const needs = onCluster("AlterConfigs");
+  const remove = (one: Quota) => (
+    <Action
+      label="Delete"
+      subject={`${one.quota} of ${holderOf(one)}`}
+      isDangerous
+      needs={needs}
+      name="alterQuota"
+      input={() => ({
+        holder: Object.fromEntries(Object.entries(one.holder).map(([type, name]) => [type, name ?? "*"])),
+        quota: one.quota,
+        value: null,
+      })}
+    />
+  );
+  const add = (
+    <Action label="Set quota" needs={needs} name="alterQuota" input={quotaOf}>
       <p>Name a user, a client ID, or both; for connections, an address. * sets the default.</p>
       <Field label="User" name="user" />
       <Field label="Client ID" name="client-id" />

@@ -2,14 +2,15 @@
 
 import { useState } from "preact/hooks";
 import type { Right, Setting, SettingsOwner } from "../../api.ts";
-import { change, useQuery } from "../server.ts";
-import { bytes, duration } from "../words.ts";
-import { Action, Check, Field } from "./forms.tsx";
+import { useQuery } from "../server.ts";
+import { bytes, exactDuration } from "../words.ts";
+import { Action } from "./action.tsx";
+import { Check, Field } from "./forms.tsx";
 import { Badge, Loaded } from "./layout.tsx";
 import { Table } from "./table.tsx";
 
 function inWords({ name, value }: Setting): string | null {
-  const format = name.endsWith(".ms") ? duration : name.endsWith(".bytes") ? bytes : null;
+  const format = name.endsWith(".ms") ? exactDuration : name.endsWith(".bytes") ? bytes : null;
   const number = Number(value);
   return format === null || !(number >= 1000) ? null : number > 2 ** 62 ? "no limit" : format(number);
 }
@@ -23,11 +24,20 @@ export function Settings({ owner, rights }: { owner: SettingsOwner; rights: Righ
         label="Edit"
         subject={name}
         submit="Save"
-        run={({ value, reset }) => change("alterSetting", { ...owner, setting: name, value: reset ? null : value })}
+        name="alterSetting"
+        input={({ value, reset, all }) => ({
+          ...owner,
+          ...all && { name: "" },
+          setting: name,
+          value: reset ? null : value,
+        })}
       >
         <p class="muted">{documentation}</p>
         <Field label="Value" name="value" defaultValue={value ?? ""} />
-        {source === owner.kind && <Check label="Use the default instead" name="reset" />}
+        {owner.kind === "broker" && <Check label="For all brokers" name="all" />}
+        {source !== "default" && source !== "static" && (owner.kind === "broker" || source === "topic") && (
+          <Check label="Use the default instead" name="reset" />
+        )}
       </Action>
     );
   return (

@@ -2,7 +2,7 @@
 
 import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import { saveCsv } from "../download.ts";
+import { csvLine, saveCsv } from "../download.ts";
 import { count } from "../words.ts";
 
 type Value = string | number | null | undefined;
@@ -33,7 +33,10 @@ function cell<Row>(column: Column<Row>, row: Row) {
 
 function exportRows<Row>(name: string, columns: readonly Column<Row>[], rows: readonly Row[]): void {
   const valued = columns.filter(({ value }) => value);
-  saveCsv(name, [valued.map(({ title }) => title), ...rows.map((row) => valued.map(({ value }) => value!(row)))]);
+  saveCsv(
+    name,
+    [valued.map(({ title }) => title), ...rows.map((row) => valued.map(({ value }) => value!(row)))].map(csvLine),
+  );
 }
 
 const collator = new Intl.Collator("en", { numeric: true });

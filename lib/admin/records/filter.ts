@@ -1,10 +1,9 @@
 /** Filters for records. An expression is interpreted: it has no calls and no loops, and sees nothing but the record. */
 
 import jsepModule from "jsep";
-import { CommandFailure } from "../../../../base/command_errors.ts";
-import { exactJson } from "../../../../base/int64.ts";
-import type { Search } from "../../api.ts";
-import { Content, type DecodedRecord } from "./payloads.ts";
+import { CommandFailure } from "../../base/command_errors.ts";
+import { exactJson } from "../../base/int64.ts";
+import { Content, type DecodedRecord } from "./content.ts";
 
 /** The syntax that is allowed. */
 type Node =
@@ -34,7 +33,7 @@ const texts = new WeakMap<object, string>();
 
 function textOf(value: unknown): string {
   if (typeof value !== "object" || value === null) return String(value);
-  if (value instanceof Content) return value.text;
+  if (value instanceof Content) return value.plainText;
   try {
     if (!texts.has(value)) texts.set(value, exactJson(value));
   } catch {
@@ -49,10 +48,14 @@ function numberOf(text: string): number | bigint {
   return /^-?\d{16,40}$/.test(text) ? BigInt(text) : Number(text || NaN);
 }
 
+function isNumber(value: unknown): boolean {
+  return typeof value === "number" || typeof value === "bigint";
+}
+
 /** Compares as numbers if one side is a number, and otherwise as text. NaN if the two cannot be compared. */
 function order(a: unknown, b: unknown): number {
   if (a === null || b === null) return a === b ? 0 : NaN;
-  const isNumeric = [a, b].some((one) => typeof one === "number" || typeof one === "bigint");
+  const isNumeric = isNumber(a) || isNumber(b);
   const [x, y] = [a, b].map((one) => isNumeric ? numberOf(textOf(one)) : textOf(one));
   return x < y ? -1 : x > y ? 1 : x <= y ? 0 : NaN;
 }
@@ -69,12 +72,36 @@ const operators: Record<string, (a: unknown, b: unknown) => unknown> = {
   "contains": (a, b) => a !== null && textOf(a).includes(sought(textOf(b))),
 };
 
+/** With a schema, a key or value may be a mere string, number or null. */
+function scalarOf(content: Content | null): unknown {
+  const value = content?.decoded ? content.json?.value : undefined;
+  return value === undefined || (typeof value === "object" && value !== null) ? content : value;
+}
+
 function member(owner: unknown, name: string): unknown {
   const object = Object(owner instanceof Content ? owner.json?.value : owner);
   return Object.hasOwn(object, name) ? object[name] : null;
 }
 
-function compile(node: Node): Term {
+/** Returns ms since 1970 for a time that a person has written, or NaN. */
+type TimeParser = (text: string) => number;
+
+/** Returns whether a node is quoted text that is no number. */
+function isWord(node: Node): node is Node & { type: "Literal"; value: string } {
+  return node.type === "Literal" && typeof node.value === "string" && Number.isNaN(numberOf(node.value));
+}
+
+/** Text that is no number would silently compare as false with a number, so it is read as a time, or refused. */
+function operand(node: Node, other: Node, timeOf: TimeParser): Term {
+  if (!isWord(node)) return compile(node, timeOf);
+  const name = other.type === "Identifier" ? other.name : "";
+  if (name === "partition" || name === "offset") throw new Error(`${name} is a number, and ${node.raw} is not`);
+  const value = name === "timestamp" ? timeOf(node.value) : node.value;
+  if (Number.isNaN(value)) throw new Error(`${node.raw} is no time; write one such as "2026-01-31 12:00" or "2h ago"`);
+  return () => value;
+}
+
+function compile(node: Node, timeOf: TimeParser): Term {
   if (node.type === "Literal") {
     const value = typeof node.value === "number" ? numberOf(node.raw) : node.value;
     return () => value;
@@ -82,43 +109,57 @@ function compile(node: Node): Term {
   if (node.type === "Identifier") {
     const field = fields.find((name) => name === node.name);
     if (field === undefined) throw new Error(`${node.name} is none of ${fields.join(", ")}; put text in quotes`);
+    if (field === "key" || field === "value") return (record) => scalarOf(record[field]);
     if (field !== "headers") return (record) => record[field];
     return ({ headers }) => Object.fromEntries(headers.map(([name, value]) => [name, value && value.text]));
   }
   if (node.type === "MemberExpression") {
-    const owner = compile(node.object);
-    const name = node.computed ? compile(node.property) : () => node.property.name;
+    const owner = compile(node.object, timeOf);
+    const name = node.computed ? compile(node.property, timeOf) : () => node.property.name;
     return (record) => member(owner(record), textOf(name(record)));
   }
   if (node.type === "UnaryExpression" && ["!", "-"].includes(node.operator)) {
-    const argument = compile(node.argument);
+    const argument = compile(node.argument, timeOf);
     return node.operator === "!" ? (record) => !argument(record) : (record) => -numberOf(textOf(argument(record)));
   }
   if (node.type === "BinaryExpression" && node.operator in operators) {
-    const left = compile(node.left);
-    const right = compile(node.right);
-    return (record) => operators[node.operator](left(record), right(record));
+    const { operator, left, right } = node;
+    const [ofLeft, ofRight] = operator === "contains"
+      ? [compile(left, timeOf), compile(right, timeOf)]
+      : [operand(left, right, timeOf), operand(right, left, timeOf)];
+    const text = /[<>]/.test(operator) && [left, right].find(isWord);
+    return (record) => {
+      const sides = [ofLeft(record), ofRight(record)] as const;
+      if (text && sides.some(isNumber) && sides.includes(text.value)) {
+        throw new CommandFailure(`invalid expression: ${text.raw} is compared with a number`);
+      }
+      return operators[operator](...sides);
+    };
   }
   throw new Error(`the operators are ! ${Object.keys(operators).join(" ")}`);
 }
 
-/** Returns the test for a search. Plain text matches in any case. @throws {CommandFailure} for an invalid expression */
-export function recordFilter(
-  { filterIn, filter }: Pick<Search, "filterIn" | "filter">,
-): (record: DecodedRecord) => boolean {
-  if (filter === "") return () => true;
-  if (filterIn === "expression") {
-    try {
-      const term = compile(jsep(filter));
-      return (record) => Boolean(term(record));
-    } catch (error) {
-      throw new CommandFailure(`invalid expression: ${(error as Error).message}`);
-    }
+/** Throws {@link CommandFailure} if the expression makes no sense for the record. */
+export type RecordFilter = (record: DecodedRecord) => boolean;
+
+/** @throws {CommandFailure} for an invalid expression */
+export function expressionFilter(expression: string, timeOf: TimeParser): RecordFilter {
+  try {
+    const term = compile(jsep(expression), timeOf);
+    return (record) => Boolean(term(record));
+  } catch (error) {
+    throw new CommandFailure(`invalid expression: ${(error as Error).message}`);
   }
-  const wanted = sought(filter.toLowerCase());
-  const has = (text = "") => text.toLowerCase().includes(wanted);
-  const reads = (part: typeof filterIn) => filterIn === part || filterIn === "anywhere";
+}
+
+/** Finds text in any case, as it is stored or as it is meant. */
+export function textFilter(text: string, part: "anywhere" | "key" | "value" | "header"): RecordFilter {
+  const wanted = sought(text.toLowerCase());
+  const has = (text: string) => text.toLowerCase().includes(wanted);
+  const isIn = (content: Content | null) =>
+    content !== null && (has(content.text) || (content.plainText !== content.text && has(content.plainText)));
+  const reads = (one: typeof part) => part === one || part === "anywhere";
   return ({ key, value, headers }) =>
-    (reads("key") && has(key?.text)) || (reads("value") && has(value?.text)) ||
-    (reads("header") && headers.some(([name, value]) => has(`${name}=${value?.text ?? ""}`)));
+    (reads("key") && isIn(key)) || (reads("value") && isIn(value)) ||
+    (reads("header") && headers.some(([name, value]) => has(`${name}=${value?.plainText ?? ""}`)));
 }

@@ -1,0 +1,52 @@
+/** Presents an operation of `lib/admin/operations/changes/` on the command line. */
+
+import { confirmedPlan, type Outcome, type Planner, previewOf } from "../../lib/admin/operations/changes/plan.ts";
+import { CommandFailure } from "../../lib/base/command_errors.ts";
+import { printable } from "../../lib/base/text_table.ts";
+import type { ClusterClient } from "../../lib/network/client/cluster_client.ts";
+import type { CommandContext } from "../command_context.ts";
+import { requireConsent } from "../consent.ts";
+import { withProgress } from "../progress_bar.ts";
+import { type ConnectedOptions, printResult, withCluster } from "./cluster_options.ts";
+
+type Options = ConnectedOptions & { readonly yes?: boolean | undefined };
+
+/** Plans an operation, asks if it has a question, and runs it. */
+export async function outcomeOf<Params>(
+  context: CommandContext,
+  options: Options,
+  planner: Planner<Params>,
+  params: Params,
+): Promise<Outcome> {
+  let plan = await planner(params);
+  if (plan.question !== undefined && !options.yes) {
+    requireConsent(context, options, plan.question, plan.effects);
+    plan = await confirmedPlan(planner, await previewOf(plan, params));
+  }
+  return await withProgress(context.terminal, plan.run);
+}
+
+/** @throws {CommandFailure} after printing what was done, if that is not everything */
+export function printOutcome(context: CommandContext, options: ConnectedOptions, outcome: Outcome): void {
+  const { result, lines, warnings = [], failures = [] } = outcome;
+  printResult(context, options, result, () => linesText(lines));
+  if (warnings.length > 0) context.terminal.err(linesText(warnings));
+  if (failures.length > 0) throw new CommandFailure(failures.join("; "));
+}
+
+/** A name in a line cannot begin another line. */
+export function linesText(lines: readonly string[]): string {
+  return lines.map((line) => `${printable(line)}\n`).join("");
+}
+
+/** Runs an operation on the cluster that the options name, and prints its outcome. */
+export function perform<Params>(
+  context: CommandContext,
+  options: Options,
+  plan: (client: ClusterClient, params: Params) => ReturnType<Planner<Params>>,
+  params: NoInfer<Params>,
+): Promise<void> {
+  return withCluster(context, options, async (client) => {
+    printOutcome(context, options, await outcomeOf(context, options, (one) => plan(client, one), params));
+  });
+}

@@ -1,0 +1,187 @@
+/**
+ * Changes to the cluster. A dialog shows what the operation says it will do, and confirms exactly that. Dialogs and
+ * outcomes belong to the frame, so that they outlast the row or the page that they came from.
+ */
+
+import { type ComponentChildren, createContext } from "preact";
+import { useContext, useEffect, useRef, useState } from "preact/hooks";
+import type { Changes, Need, Outcome, Preview } from "../../api.ts";
+import { useAccount } from "../navigation.ts";
+import { change, preview, query } from "../server.ts";
+import { Dialog, Field, valuesOf } from "./forms.tsx";
+import { Problem } from "./layout.tsx";
+
+const TYPING_MS = 200;
+/** A refused preview is tried again, since its cause may pass, as the members of a group do. */
+const RETRY_MS = 2000;
+
+interface ActionProps<Name extends keyof Changes> {
+  label: string;
+  /** What the action applies to; appended to the title. */
+  subject?: string;
+  submit?: string;
+  isPrimary?: boolean;
+  isDangerous?: boolean;
+  /** The button is offered only to users who have this permission. */
+  needs?: Need;
+  name: Name;
+  /** Receives the values by field name. The dialog shows any error that is thrown. */
+  input(values: Record<string, string>): Changes[Name];
+  /** A name that must be typed before the change is made. */
+  typedName?: string;
+  onDone?(values: Record<string, string>): void;
+  children?: ComponentChildren;
+}
+
+type Opened = ActionProps<keyof Changes> & { title: string };
+
+/** Without an outcome, the change is still running. */
+interface Notice {
+  readonly title: string;
+  readonly outcome?: Outcome;
+}
+
+const OpenAction = createContext<(action: Opened) => void>(() => {});
+
+/** A button that opens the dialog of a change. */
+export function Action<Name extends keyof Changes>(props: ActionProps<Name>) {
+  const { label, subject, isPrimary, needs } = props;
+  const open = useContext(OpenAction);
+  const title = subject === undefined ? label : `${label} ${subject}`;
+  return !useMay(needs) ? null : (
+    <button
+      type="button"
+      class={isPrimary ? "primary" : ""}
+      aria-label={title}
+      onClick={() => open({ ...props, title })}
+    >
+      {label}
+    </button>
+  );
+}
+
+function useMay(need: Need | undefined): boolean {
+  const { isReadOnly, rights } = useAccount();
+  const [isAllowed, setAllowed] = useState(false);
+  const isKnown = isReadOnly || need === undefined || need.type === "cluster";
+  useEffect(() => void (isKnown || query("may", need).then(setAllowed, () => setAllowed(true))), [
+    JSON.stringify(need),
+  ]);
+  return isKnown ? !isReadOnly && (!need || rights.includes(need.operation)) : isAllowed;
+}
+
+/** Shows the dialogs and the outcomes of the actions among its children. */
+export function Actions({ children }: { children: ComponentChildren }) {
+  const [opened, open] = useState<Opened | null>(null);
+  const [notices, setNotices] = useState<Notice[]>([]);
+  const replace = (former: Notice, ...next: Notice[]) =>
+    setNotices((all) => [...next, ...all.filter((one) => one !== former)]);
+  /** Resolves to the error that the dialog is to show, if it is still open and nothing was done. */
+  const run = async (action: Opened, shown: Preview, form: HTMLFormElement) => {
+    const running = { title: action.title };
+    // A plain success has been read by the time of the next change.
+    setNotices((
+      all,
+    ) => [running, ...all.filter(({ outcome }) => !outcome || outcome.error || outcome.warnings.length)]);
+    const outcome = await change(action.name, shown);
+    if (outcome.error && outcome.lines.length === 0 && form.isConnected) {
+      replace(running);
+      return new Error(outcome.error);
+    }
+    replace(running, { ...running, outcome });
+    if (!outcome.error && form.isConnected) action.onDone?.(valuesOf(form));
+    open((present) => present === action ? null : present);
+  };
+  return (
+    <OpenAction.Provider value={open}>
+      {notices.length > 0 && (
+        <div class="notices stack">
+          {notices.map((one, at) => <NoticeCard key={at} {...one} dismiss={() => replace(one)} />)}
+        </div>
+      )}
+      {children}
+      {opened && (
+        <Dialog title={opened.title} onClose={() => open(null)}>
+          <ActionForm action={opened} run={(shown, form) => run(opened, shown, form)} />
+        </Dialog>
+      )}
+    </OpenAction.Provider>
+  );
+}
+
+function NoticeCard({ title, outcome, dismiss }: Notice & { dismiss(): void }) {
+  return (
+    <section class="card stack" role="status" aria-label={`Outcome of ${title}`}>
+      <div class="heading">
+        <strong>{title}{!outcome && " is running…"}</strong>
+        {outcome && <button type="button" aria-label="Dismiss" onClick={dismiss}>×</button>}
+      </div>
+      {outcome && <Lines lines={outcome.lines} />}
+      {outcome?.warnings.map((text) => <p key={text} class="warn">{text}</p>)}
+      <Problem error={outcome?.error ? new Error(outcome.error) : undefined} />
+    </section>
+  );
+}
+
+function Lines({ lines }: { lines: readonly string[] }) {
+  return lines.length === 0 ? null : <pre class="lines" tabIndex={0}>{lines.join("\n")}</pre>;
+}
+
+function ActionForm({ action, run }: {
+  action: Opened;
+  run(shown: Preview, form: HTMLFormElement): Promise<Error | undefined>;
+}) {
+  const { label, submit = label, isDangerous, name, input, typedName, children } = action;
+  const form = useRef<HTMLFormElement>(null);
+  const [edits, setEdits] = useState(0);
+  const [seen, setSeen] = useState<{ edits: number; shown?: Preview; error?: Error }>({ edits: -1 });
+  const [{ isRunning, error }, setState] = useState<{ isRunning?: boolean; error?: Error }>({});
+  useEffect(() => {
+    let isCurrent = true;
+    const look = async () => {
+      const isFilledIn = form.current!.querySelector(":is(input, select, textarea):invalid:not([name=typed])") === null;
+      const next = !isFilledIn
+        ? {}
+        : await (async () => ({ shown: await preview(name, input(valuesOf(form.current!))) }))()
+          .catch((error: Error) => ({ error }));
+      if (!isCurrent) return;
+      setSeen({ edits, ...next });
+      if ("error" in next) timer = setTimeout(look, RETRY_MS);
+    };
+    let timer = setTimeout(look, edits === 0 ? 0 : TYPING_MS);
+    return () => {
+      isCurrent = false;
+      clearTimeout(timer);
+    };
+  }, [edits]);
+  const isBusy = isRunning || seen.edits !== edits;
+  const onInput = ({ target }: Event) => {
+    setState({ isRunning });
+    if ((target as HTMLInputElement).name !== "typed") setEdits((last) => last + 1);
+  };
+  // Enter may come before the preview of the last key. It counts if there turns out to be nothing new to read.
+  const onSubmit = async (event: Event) => {
+    event.preventDefault();
+    const own = form.current!;
+    if (isRunning) return;
+    if (valuesOf(own).typed !== typedName) return setState({ error: new Error(`That is not “${typedName}”.`) });
+    setState({ isRunning: true });
+    try {
+      const shown = !isBusy && seen.shown || await preview(name, input(valuesOf(own)));
+      const isRead = `${shown.effects}` === `${seen.shown?.effects ?? []}`;
+      setState({ error: isRead ? await run(shown, own) : undefined });
+    } catch (error) {
+      setState({ error: error as Error });
+    }
+    setEdits((last) => last + 1);
+  };
+  return (
+    <form ref={form} class="stack" aria-busy={isBusy} onInput={onInput} onSubmit={onSubmit}>
+      {children}
+      <Lines lines={seen.shown?.effects ?? []} />
+      {typedName !== undefined && <Field label="Type the topic's name" name="typed" required />}
+      <Problem error={error ?? seen.error} />
+      <button type="submit" class={isDangerous ? "danger" : "primary"} aria-disabled={isBusy}>{submit}</button>
+    </form>
+  );
+}

@@ -1,0 +1,101 @@
+/** Runs a search step by step, or follows a topic by searching its newest messages again and again. */
+
+import { useEffect, useRef, useState } from "preact/hooks";
+import type { Message, OffsetRange, Search, SearchStep } from "../api.ts";
+import { query } from "./server.ts";
+import { sum } from "./words.ts";
+
+/** A search pauses at this many further matches, or after this time. */
+export const PAGE = 50;
+const PAUSE_MS = 15_000;
+const LIVE_ROWS = 200;
+const LIVE_MS = 500;
+
+export interface Found extends Omit<SearchStep, "rest"> {
+  /** Undefined until the first step is back, and while following. */
+  rest?: OffsetRange[];
+  /** All matches so far, of which Live lists the latest. */
+  matches: number;
+  /** The offsets that Live has not searched, because they came too fast. */
+  skipped: number;
+  isRunning: boolean;
+  error?: Error | undefined;
+}
+
+const NOTHING: Found = { messages: [], matches: 0, searched: 0, undecoded: 0, skipped: 0, isRunning: true };
+
+function added(found: Found, step: SearchStep, messages: Message[]): Found {
+  return {
+    ...found,
+    messages,
+    matches: found.matches + step.messages.length,
+    searched: found.searched + step.searched,
+    undecoded: found.undecoded + step.undecoded,
+    problem: found.problem ?? step.problem,
+    heldBack: step.heldBack ?? found.heldBack,
+    error: undefined,
+  };
+}
+
+async function* findMore(search: Search, found: Found, signal: AbortSignal): AsyncGenerator<Found> {
+  const wanted = found.matches + PAGE;
+  const endMs = performance.now() + PAUSE_MS;
+  while (found.rest?.length !== 0 && found.matches < wanted && performance.now() < endMs) {
+    const step = await query("search", { ...search, rest: found.rest, limit: wanted - found.matches }, signal);
+    const { rest, scope = found.scope } = step;
+    yield found = { ...added(found, step, [...found.messages, ...step.messages]), rest, scope };
+  }
+}
+
+/** Once it has begun, it outlasts a failure, and continues where it was. */
+async function* follow(search: Search, found: Found, signal: AbortSignal): AsyncGenerator<Found> {
+  while (!signal.aborted) {
+    const { scope: after } = found;
+    try {
+      const step = await query("search", { ...search, after, limit: LIVE_ROWS }, signal);
+      const starts = new Map(after?.map(({ partition, start }) => [partition, start]));
+      yield found = {
+        ...added(found, step, [...step.messages, ...found.messages].slice(0, LIVE_ROWS)),
+        scope: step.scope!.map((range) => ({ ...range, start: starts.get(range.partition) ?? range.start })),
+        skipped: found.skipped + sum(step.rest, ({ start, end }) => end - start),
+      };
+    } catch (error) {
+      if (after === undefined) throw error;
+      yield { ...found, error: error as Error };
+    }
+    await new Promise((resolve) => setTimeout(resolve, LIVE_MS));
+  }
+}
+
+export function useSearch(search: Search) {
+  const [found, setFound] = useState(NOTHING);
+  const running = useRef<AbortController | null>(null);
+  const stop = (error?: Error) => {
+    running.current?.abort();
+    setFound((last) => ({ ...last, isRunning: false, error }));
+  };
+  const run = async (before: Found) => {
+    running.current?.abort();
+    const { signal } = running.current = new AbortController();
+    const start = { ...before, isRunning: true, error: undefined };
+    setFound(start);
+    try {
+      for await (const next of (search.from === "live" ? follow : findMore)(search, start, signal)) {
+        if (!signal.aborted) setFound(next);
+      }
+      if (!signal.aborted) stop();
+    } catch (error) {
+      if (!signal.aborted) stop(error as Error);
+    }
+  };
+  useEffect(() => {
+    const again = () => void run(NOTHING);
+    again();
+    if (search.from !== "live") addEventListener("refresh", again);
+    return () => {
+      removeEventListener("refresh", again);
+      running.current?.abort();
+    };
+  }, [search]);
+  return { found, stop: () => stop(), more: () => run(found) };
+}

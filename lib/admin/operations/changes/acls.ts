@@ -1,0 +1,96 @@
+/** Adds and removes ACLs. */
+
+import { CommandFailure, UsageError } from "../../../base/command_errors.ts";
+import { counted } from "../../../base/counted.ts";
+import { parseRange } from "../../../base/ip_address.ts";
+import {
+  type Acl,
+  type AclFilter,
+  aclProblem,
+  EVERY_USER,
+  matchesAclFilter,
+  operationBits,
+  supportedOperations,
+  WILDCARD,
+} from "../../../security/authorization/acl.ts";
+import { aclLines, type AclSource } from "../acls.ts";
+import { type Caller, refuseLockout } from "./lockout.ts";
+import { nameProblem } from "./names.ts";
+import type { Plan } from "./plan.ts";
+
+/** The ACLs of a running cluster, or without `caller` those on a volume. */
+export interface AclTarget {
+  readonly source: AclSource;
+  readonly caller: Caller | null;
+}
+
+export interface AclCreation {
+  readonly acls: readonly Acl[];
+}
+
+export async function planAclCreation({ source, caller }: AclTarget, params: AclCreation): Promise<Plan> {
+  const acls = effectiveAcls(params.acls);
+  if (caller && acls.some(({ type }) => type === "cluster")) {
+    await refuseLockout(caller, { acls: (present) => [...present, ...acls] });
+  }
+  return { run: () => source.create(acls).then(() => ({ result: acls, lines: aclLines(acls) })) };
+}
+
+/**
+ * Of several operations on several resources, leaves out the pairs that do not exist, such as Write on a group.
+ * @throws {UsageError} if a name can never match, or an operation or a resource would be left out altogether
+ */
+export function effectiveAcls(given: readonly Acl[]): Acl[] {
+  const acls = given.filter(({ type, operation }) =>
+    // kaas also takes Delete on the cluster for all topics.
+    operation === "All" || supportedOperations[type] & operationBits(operation) ||
+    (type === "cluster" && operation === "Delete")
+  );
+  const isLeftOut = ({ type, operation }: Acl) =>
+    !acls.some((one) => one.type === type) || !acls.some((one) => one.operation === operation);
+  const problems = given.flatMap((acl) =>
+    aclProblem(acl) ?? neverMatches(acl) ?? (isLeftOut(acl) ? `a ${acl.type} has no operation ${acl.operation}` : [])
+  );
+  if (given.length === 0) problems.push("name at least one resource");
+  if (problems.length > 0) throw new UsageError([...new Set(problems)]);
+  return acls;
+}
+
+function neverMatches({ principal, host, type, name, patternType }: Acl): string | null {
+  if (host !== WILDCARD && parseRange(host) === null) {
+    return `the host ${JSON.stringify(host)} is not an IP address or a CIDR range`;
+  }
+  const userProblem = principal === EVERY_USER ? null : nameProblem("user", principal.replace(/^\w+:/, ""));
+  if (userProblem !== null || (name === WILDCARD && patternType === "literal")) return userProblem;
+  if (name.includes(WILDCARD)) {
+    return "* is a wildcard only on its own; to match names by prefix, give the prefix without it, and --prefix";
+  }
+  if (type === "topic" && !/^[\w.-]+$/.test(name)) return `no topic can have the name ${JSON.stringify(name)}`;
+  return nameProblem("name", name);
+}
+
+export interface AclRemoval {
+  readonly filters: readonly AclFilter[];
+}
+
+/** Only what was listed goes, even if ACLs are added meanwhile. */
+export async function planAclRemoval(
+  { source, caller }: AclTarget,
+  { filters }: AclRemoval,
+): Promise<Plan> {
+  const isDoomed = (acl: Acl) => filters.some((filter) => matchesAclFilter(filter, acl));
+  const doomed = (await source.list()).filter(isDoomed);
+  if (doomed.length === 0) throw new CommandFailure("no ACL matches; see kaas acls list");
+  if (caller && doomed.some(({ type }) => type === "cluster")) {
+    await refuseLockout(caller, { acls: (present) => present.filter((acl) => !isDoomed(acl)) });
+  }
+  const isWide = filters.some(({ principal, name = WILDCARD }) => principal === EVERY_USER || name === WILDCARD);
+  return {
+    question: isWide ? `Remove ${counted(doomed.length, "ACL")}?` : undefined,
+    effects: aclLines(doomed),
+    async run() {
+      const result = await source.remove(doomed);
+      return { result, lines: [`removed ${counted(result.length, "ACL")}`, ...aclLines(result)] };
+    },
+  };
+}

@@ -1,0 +1,61 @@
+/** Makes and verifies backups. */
+
+import { listOf, type VerifiedStore } from "../../../backup/verdict.ts";
+import { counted } from "../../../base/counted.ts";
+import { sizeText, tableLines } from "../../../base/text_table.ts";
+import type { ClusterClient } from "../../../network/client/cluster_client.ts";
+import { runBackup, verifyServedBackup } from "../backup.ts";
+import type { Outcome, Plan } from "./plan.ts";
+
+export interface BackupRun {
+  readonly acceptsLosses: boolean;
+}
+
+export function planBackup(client: ClusterClient, { acceptsLosses }: BackupRun): Plan {
+  return {
+    effects: acceptsLosses
+      ? ["Records and topics that the volume has lost, and that cannot be healed, are given up for good."]
+      : [],
+    async run(progress) {
+      const result = await runBackup(client, acceptsLosses, progress);
+      const { id, bytes, uploadedBytes, problems } = result;
+      const sizes = `${sizeText(bytes)} of records, ${sizeText(uploadedBytes)} uploaded`;
+      return problems.length === 0 ? { result, lines: [`backup ${id} is up to date: ${sizes}`] } : {
+        result,
+        lines: [`backup ${id} was made, but not every record can be read back:`, ...listOf(problems)],
+        failures: ["the backup is incomplete"],
+      };
+    },
+  };
+}
+
+export interface Verification {
+  /** A base backup; null for all that a restore of the latest state needs. */
+  readonly backup: string | null;
+}
+
+export function planVerification(client: ClusterClient, { backup }: Verification): Plan {
+  return { run: async (progress) => verificationOutcome(await verifyServedBackup(client, backup, progress)) };
+}
+
+/** @param found `unreadableStubs` are the remote segments on the volume that cannot be read back */
+export function verificationOutcome(found: VerifiedStore & { readonly unreadableStubs: readonly string[] }): Outcome {
+  const rows = found.losses.flatMap(({ key, problem, paths }) =>
+    (paths.length > 0 ? paths : ["-"]).map((path) => [`${found.url}/${key}`, problem, path])
+  );
+  const unreadable = found.unreadableStubs.map((path) => `the records of ${path} cannot be read`);
+  return {
+    result: found,
+    lines: [
+      ...unreadable.length === 0 ? [] : ["Not every record of the cluster can be read:", ...listOf(unreadable)],
+      ...found.verdict,
+      ...rows.length === 0 ? [] : ["", ...tableLines(["OBJECT", "PROBLEM", "PART OF"], rows)],
+    ],
+    failures: storeFailures({ ...found, isComplete: found.isComplete && unreadable.length === 0 }),
+  };
+}
+
+export function storeFailures({ isComplete, losses }: VerifiedStore): string[] {
+  if (losses.length > 0) return [`the object store has lost ${counted(losses.length, "object")}`];
+  return isComplete ? [] : ["not every record can be read back"];
+}

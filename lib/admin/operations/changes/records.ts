@@ -1,0 +1,80 @@
+/** Deletes the oldest records of partitions. */
+
+import { CommandFailure } from "../../../base/command_errors.ts";
+import { counted } from "../../../base/counted.ts";
+import { ErrorCode, isRetriable } from "../../../base/errors.ts";
+import { tableLines } from "../../../base/text_table.ts";
+import type { TopicPartition } from "../../../base/topic_partition.ts";
+import { BrokerRefusal } from "../../../network/client/broker_refusal.ts";
+import type { ClusterClient } from "../../../network/client/cluster_client.ts";
+import { keysOf } from "../../../network/client/leaders.ts";
+import { findOffsets, LATEST } from "../../../network/client/offsets.ts";
+import { partitionKey } from "../../../partition_state.ts";
+import { deleteRecordsRequest, deleteRecordsResponse } from "../../../protocol/messages/delete_records.ts";
+import { existingTopics } from "../partitions.ts";
+import type { Plan } from "./plan.ts";
+import { remainingCopies } from "./remaining_copies.ts";
+
+/** The first offset of a partition to keep; {@link LATEST} keeps nothing. */
+export type Cut = TopicPartition & { readonly offset: number };
+
+export interface RecordDeletion {
+  readonly cuts: readonly Cut[];
+}
+
+/** Deletes nothing if a partition does not exist, or ends before its cut. One without a leader does not stop the others. */
+export async function planRecordDeletion(client: ClusterClient, params: RecordDeletion): Promise<Plan<RecordDeletion>> {
+  const topics = await existingTopics(client, [...new Set(params.cuts.map(({ topic }) => topic))]);
+  const ends = new Map<Cut, number>();
+  const unreached = await findOffsets(client.leaders(), params.cuts, LATEST, (cut, end) => ends.set(cut, end))
+    .catch((error: Error) => ends.size === 0 ? Promise.reject(error) : error);
+  const beyond = [...ends].filter(([{ offset }, end]) => offset > end).map(([cut, end]) =>
+    `${partitionKey(cut)} ends at ${end}, so offset ${cut.offset} is not in the log`
+  );
+  if (beyond.length > 0) throw new CommandFailure(`${beyond.join("; ")}; nothing was deleted`);
+  // The end is fixed here, or what is produced meanwhile would go too.
+  const pinned = params.cuts.map((cut) => cut.offset === LATEST ? { ...cut, offset: ends.get(cut) ?? LATEST } : cut);
+  const cuts = pinned.filter((_, at) => ends.has(params.cuts[at]));
+  return {
+    question: `Permanently delete records of ${counted(cuts.length, "partition")}?`,
+    effects: cuts.map((cut) => `${partitionKey(cut)}: the records before offset ${cut.offset} are deleted`),
+    pinned: { cuts: pinned },
+    basis: topics.map(({ topicId }) => topicId),
+    async run() {
+      const { done, failures } = await deleteRecords(client, cuts);
+      const rows = done.map(({ topic, partition, logStartOffset }) => [topic, partition, logStartOffset]);
+      return {
+        result: done,
+        lines: done.length === 0 ? [] : tableLines(["TOPIC", "#PARTITION", "#LOG START"], rows),
+        warnings: await remainingCopies(client, done.map(({ topic }) => topic)),
+        failures: unreached ? [unreached.message, ...failures] : failures,
+      };
+    },
+  };
+}
+
+async function deleteRecords(client: ClusterClient, cuts: readonly Cut[]) {
+  const starts = new Map<Cut, number>();
+  const failures: string[] = [];
+  await client.leaders().ask(cuts, async (nodeId, led) => {
+    const { topics } = await client.node(nodeId, deleteRecordsRequest, deleteRecordsResponse, {
+      topics: led.map(({ name, keys }) => ({
+        name,
+        partitions: Array.from(keys, ([partitionIndex, { offset }]) => ({ partitionIndex, offset })),
+      })),
+      timeoutMs: client.timeoutMs,
+    });
+    return topics.flatMap(({ name, partitions }) =>
+      partitions.flatMap(({ partitionIndex, errorCode, lowWatermark }) => {
+        const key = keysOf(led, name).get(partitionIndex)!;
+        if (errorCode === ErrorCode.NONE) starts.set(key, lowWatermark);
+        else if (isRetriable(errorCode)) return { key, errorCode };
+        else failures.push(new BrokerRefusal(partitionKey(key), errorCode, null, "Delete").message);
+        return [];
+      })
+    );
+  }).catch((error: Error) => failures.push(error.message));
+  const done = cuts.filter((cut) => starts.has(cut))
+    .map((cut) => ({ topic: cut.topic, partition: cut.partition, logStartOffset: starts.get(cut)! }));
+  return { done, failures };
+}

@@ -1,0 +1,40 @@
+/** Creates and deletes snapshots. */
+
+import { sizeText } from "../../../base/text_table.ts";
+import type { ClusterClient } from "../../../network/client/cluster_client.ts";
+import { createSnapshot, deleteSnapshot, snapshotContent } from "../snapshots.ts";
+import { forEachItem, type Plan } from "./plan.ts";
+
+export interface SnapshotCreation {
+  readonly name: string | null;
+  /** Names, or prefixes that end in `*`. Null for the whole cluster. */
+  readonly topics: readonly string[] | null;
+}
+
+export function planSnapshot(client: ClusterClient, params: SnapshotCreation): Plan {
+  return {
+    async run(progress) {
+      const result = await createSnapshot(client, params, progress);
+      return {
+        result,
+        lines: [`snapshot ${result.id} created: ${snapshotContent(result)}, ${sizeText(result.bytes)}`],
+      };
+    },
+  };
+}
+
+export interface SnapshotDeletion {
+  /** IDs or names. */
+  readonly snapshots: readonly string[];
+}
+
+export function planSnapshotDeletion(client: ClusterClient, { snapshots }: SnapshotDeletion): Plan {
+  return {
+    question: `Permanently delete ${snapshots.join(", ")}?`,
+    effects: ["Records that only the snapshot still has are gone for good. Topics and clones keep theirs."],
+    async run() {
+      const { done, failures } = await forEachItem(snapshots, (snapshot) => deleteSnapshot(client, snapshot));
+      return { result: done, lines: done.map(({ id }) => `snapshot ${id} deleted`), failures };
+    },
+  };
+}

@@ -1,0 +1,181 @@
+/** Creates, alters and deletes topics. */
+
+import { recoveryCopyLines } from "../../../backup/snapshots/recovery_copies.ts";
+import { counted } from "../../../base/counted.ts";
+import { ErrorCode } from "../../../base/errors.ts";
+import { timeText } from "../../../base/text_table.ts";
+import { BrokerRefusal, type Permission } from "../../../network/client/broker_refusal.ts";
+import type { ClusterClient } from "../../../network/client/cluster_client.ts";
+import { createPartitionsRequest, createPartitionsResponse } from "../../../protocol/messages/create_partitions.ts";
+import { createTopicsRequest, createTopicsResponse } from "../../../protocol/messages/create_topics.ts";
+import { deleteTopicsRequest, deleteTopicsResponse } from "../../../protocol/messages/delete_topics.ts";
+import { listDeletedTopicsRequest } from "../../../protocol/messages/snapshots.ts";
+import { ZERO_UUID } from "../../../protocol/schema.ts";
+import { ResourceType } from "../configs.ts";
+import { requireSuccess } from "../jobs.ts";
+import { existingTopics } from "../partitions.ts";
+import { listDeletedTopics, purgeTopic } from "../snapshots.ts";
+import { forEachItem, type Plan } from "./plan.ts";
+import { remainingCopies } from "./remaining_copies.ts";
+import { configsOf, planSettings, type SettingChanges, type Settings } from "./settings.ts";
+
+interface TopicResult {
+  readonly name: string | null;
+  readonly errorCode: number;
+  readonly errorMessage?: string | null;
+}
+
+function failuresOf(results: readonly TopicResult[], needs: Permission): string[] {
+  return results.filter(({ errorCode }) => errorCode !== ErrorCode.NONE).map(({ name, errorCode, errorMessage }) =>
+    new BrokerRefusal(`topic ${name}`, errorCode, errorMessage, needs).message
+  );
+}
+
+export interface TopicCreation {
+  readonly topics: readonly string[];
+  readonly partitions?: number | undefined;
+  readonly replicationFactor?: number | undefined;
+  readonly settings?: Settings | undefined;
+  readonly ifNotExists?: boolean | undefined;
+}
+
+export function planTopicCreation(client: ClusterClient, params: TopicCreation): Plan {
+  const { partitions: numPartitions = -1, replicationFactor = -1, ifNotExists } = params;
+  const configs = configsOf(params.settings);
+  return {
+    async run() {
+      const { topics } = await client.controller(createTopicsRequest, createTopicsResponse, {
+        topics: params.topics.map((name) => ({ name, numPartitions, replicationFactor, assignments: [], configs })),
+        timeoutMs: client.timeoutMs,
+      });
+      const result = topics.filter(({ errorCode }) => errorCode === ErrorCode.NONE)
+        .map(({ name, topicId, numPartitions }) => ({ topic: name, topicId, partitions: numPartitions }));
+      const refused = topics.filter(({ errorCode }) => !ifNotExists || errorCode !== ErrorCode.TOPIC_ALREADY_EXISTS);
+      return {
+        result,
+        lines: result.map(({ topic, partitions }) => `topic ${topic} created with ${counted(partitions, "partition")}`),
+        failures: failuresOf(refused, "Create"),
+      };
+    },
+  };
+}
+
+export interface TopicAlteration {
+  readonly topic: string;
+  readonly partitions?: number | undefined;
+  readonly changes?: SettingChanges | undefined;
+}
+
+/** The number of partitions that the topic has already is no change. Both changes are validated before either is made. */
+export async function planTopicAlteration(
+  client: ClusterClient,
+  { topic: name, partitions, changes = {} }: TopicAlteration,
+): Promise<Plan> {
+  const resources = [{ type: ResourceType.topic, name }];
+  const settings = Object.keys(changes).length > 0 ? await planSettings(client, { resources, changes }) : null;
+  const [topic] = await existingTopics(client, partitions === undefined ? [] : [name]);
+  const grows = partitions !== undefined && partitions !== topic.partitions.length;
+  const grow = async (validateOnly: boolean) => {
+    const topics = [{ name, count: partitions!, assignments: null }];
+    const request = { topics, timeoutMs: client.timeoutMs, validateOnly };
+    const { results } = await client.controller(createPartitionsRequest, createPartitionsResponse, request);
+    requireSuccess(`topic ${name}`, results[0], "Alter");
+  };
+  if (grows) await grow(true);
+  return {
+    effects: grows ? ["Keys will map to other partitions than before. Partitions cannot be removed."] : [],
+    basis: topic?.topicId,
+    async run(progress) {
+      const altered = await settings?.run(progress);
+      if (altered?.failures?.length) return { ...altered, result: { topic: name } };
+      const { failures } = await forEachItem(grows ? [false] : [], grow);
+      const hasCount = partitions !== undefined && failures.length === 0;
+      const count = hasCount
+        ? `topic ${name} has ${counted(partitions, "partition")} ${grows ? "now" : "already"}`
+        : [];
+      return {
+        result: { topic: name, ...hasCount && { partitions }, ...settings && { changes } },
+        lines: [...altered?.lines ?? []].concat(count),
+        failures,
+      };
+    },
+  };
+}
+
+export interface TopicDeletion {
+  readonly topics: readonly string[];
+  readonly ifExists?: boolean | undefined;
+  /** Whether to free the space now, including that of earlier deleted topics with these names. */
+  readonly purges?: boolean | undefined;
+}
+
+export async function planTopicDeletion(client: ClusterClient, params: TopicDeletion): Promise<Plan> {
+  const keepsTopics = await client.serves((await client.nodeIds())[0], listDeletedTopicsRequest);
+  const purges = keepsTopics && params.purges === true;
+  const wanted = new Set(params.topics);
+  const earlier = (purges ? await listDeletedTopics(client) : []).filter(({ name }) => wanted.has(name));
+  const { topics: found } = await client.metadata([...wanted]);
+  // A name that the plan leaves out is not sent either, since somebody may create that topic meanwhile.
+  const isAbsent = ({ errorCode }: TopicResult) => errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
+  const present = found.filter((topic) => !isAbsent(topic));
+  const doomed = new Set([...present, ...earlier].map(({ name }) => name!));
+  const names = [...doomed].join(", ");
+  const fate = keepsTopics && !purges ? "It can be undeleted for a while." : "That cannot be undone.";
+  return {
+    question: doomed.size > 0 ? `Delete ${names} and all records in it${purges ? ", for good" : ""}?` : undefined,
+    effects: [
+      ...present.length > 0 ? [`This deletes ${names}, with all records and committed offsets. ${fate}`] : [],
+      ...recoveryCopyLines([], earlier),
+    ],
+    basis: present.map(({ topicId }) => topicId),
+    async run() {
+      const { responses } = await client.controller(deleteTopicsRequest, deleteTopicsResponse, {
+        topics: present.map(({ name }) => ({ name, topicId: ZERO_UUID })),
+        topicNames: present.map(({ name }) => name!),
+        timeoutMs: client.timeoutMs,
+      });
+      const results = [...responses, ...found.filter(isAbsent)];
+      const gone = results.filter((one) =>
+        one.errorCode === ErrorCode.NONE || (isAbsent(one) && purges && doomed.has(one.name!))
+      );
+      const purged = await forEachItem(purges ? gone : [], ({ name }) => purgeTopic(client, { topic: name! }));
+      const kept = keepsTopics && !purges ? await listDeletedTopics(client) : [];
+      const expiries = new Map(kept.map(({ topicId, expiresMs }) => [topicId, expiresMs]));
+      const result = gone.map(({ name, topicId }) => ({ topic: name!, expiresMs: expiries.get(topicId) ?? null }));
+      const refused = [...new Set(results).difference(new Set(gone))].filter((one) =>
+        !params.ifExists || !isAbsent(one)
+      );
+      return {
+        result,
+        lines: result.map(({ topic, expiresMs }) =>
+          `topic ${topic} deleted${expiresMs === null ? "" : `; it can be undeleted until ${timeText(expiresMs)}`}`
+        ),
+        warnings: purges ? await remainingCopies(client, result.map(({ topic }) => topic)) : [],
+        failures: [...failuresOf(refused, "Delete"), ...purged.failures],
+      };
+    },
+  };
+}
+
+export interface TopicPurge {
+  readonly topic: string;
+  readonly topicId: string;
+}
+
+/** Purges one deleted topic. */
+export function planTopicPurge(client: ClusterClient, { topic, topicId }: TopicPurge): Plan {
+  return {
+    effects: [
+      `${topic} can no longer be undeleted. Its space is freed, unless a snapshot or a clone shares its files.`,
+    ],
+    async run() {
+      const isPurged = await purgeTopic(client, { topic, topicId }) > 0;
+      if (!isPurged) return { result: [], lines: [], failures: [`the deleted topic ${topic} is no longer kept`] };
+      return {
+        result: [{ topic }],
+        lines: [`topic ${topic} purged`],
+        warnings: await remainingCopies(client, [topic]),
+      };
+    },
+  };
+}

@@ -1,0 +1,64 @@
+/** Aborts transactions. */
+
+import { CommandFailure } from "../../../base/command_errors.ts";
+import { ErrorCode } from "../../../base/errors.ts";
+import type { TopicPartition } from "../../../base/topic_partition.ts";
+import { BrokerRefusal } from "../../../network/client/broker_refusal.ts";
+import type { ClusterClient } from "../../../network/client/cluster_client.ts";
+import { initProducerIdRequest, initProducerIdResponse } from "../../../protocol/messages/init_producer_id.ts";
+import { abortHanging } from "../hanging_transactions.ts";
+import { describeTransaction } from "../transactions.ts";
+import type { Outcome, Plan } from "./plan.ts";
+
+export interface TransactionAbort {
+  readonly transactionalId: string;
+  /** When the transaction that is meant began. By default, whichever is open. */
+  readonly startedAtMs?: number | null | undefined;
+}
+
+/** Fences the producer with InitProducerId, which aborts its open transaction. */
+export async function planAbort(client: ClusterClient, params: TransactionAbort): Promise<Plan<TransactionAbort>> {
+  const { transactionalId: id } = params;
+  const { timeoutMs, state, startedAtMs } = await describeTransaction(client, id);
+  if (state !== "Ongoing" && state !== "PrepareAbort") {
+    throw new CommandFailure(`${id} has nothing to abort: it is ${state}`);
+  }
+  if ((params.startedAtMs ?? startedAtMs) !== startedAtMs) {
+    throw new CommandFailure(`nothing was aborted: that transaction has ended, and ${id} has begun another`);
+  }
+  return {
+    question: `Abort ${id}?`,
+    effects: ["The transaction's records are discarded, and its producer is fenced."],
+    pinned: { transactionalId: id, startedAtMs },
+    async run() {
+      const { errorCode } = await client.coordinator(
+        id,
+        initProducerIdRequest,
+        initProducerIdResponse,
+        { transactionalId: id, transactionTimeoutMs: timeoutMs },
+        ({ errorCode }) => errorCode,
+        "transactional id",
+      );
+      if (errorCode !== ErrorCode.NONE) throw new BrokerRefusal(`transactional id ${id}`, errorCode, null, "Write");
+      return aborted(id);
+    },
+  };
+}
+
+export interface HangingAbort extends TopicPartition {
+  readonly startOffset: number;
+}
+
+export function planHangingAbort(client: ClusterClient, params: HangingAbort): Plan {
+  const { topic, partition, startOffset } = params;
+  const what = `the transaction at offset ${startOffset} of ${topic}:${partition}`;
+  return {
+    question: `Abort ${what}?`,
+    effects: ["The transaction's records in this partition are discarded."],
+    run: () => abortHanging(client, { topic, partition }, startOffset).then(() => aborted(what)),
+  };
+}
+
+function aborted(what: string): Outcome {
+  return { result: { aborted: what }, lines: [`${what} aborted`] };
+}

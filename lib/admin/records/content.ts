@@ -1,0 +1,75 @@
+/** Records as filters and people see them: as text, as JSON, or decoded with a registered schema. */
+
+import { Buffer } from "node:buffer";
+import { parseExactJson } from "../../base/int64.ts";
+import { errorText } from "../../base/observability/logger.ts";
+import type { ReadRecord } from "../../network/client/record_reader.ts";
+import type { RecordPart } from "../../registry/schema_ids.ts";
+import type { Decoded, RecordDecoder } from "../schemas/record_decoder.ts";
+
+/** Larger data is not parsed, since the result can take many times its size. */
+const MAX_PARSED_BYTES = 4 << 20;
+const MAX_PROBLEM_LENGTH = 1024;
+
+/** A key, a value or a header's value. */
+export class Content {
+  readonly bytes: Buffer;
+  #text: string | undefined;
+  #json: { value: unknown } | null | undefined;
+
+  /** @param problem why data that names a schema could not be decoded */
+  constructor(bytes: Uint8Array, readonly decoded: Decoded | null = null, readonly problem?: string) {
+    this.bytes = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+  }
+
+  /** JSON for data with a schema. Binary data is read as UTF-8. */
+  get text(): string {
+    return this.#text ??= this.decoded?.json ?? this.bytes.toString();
+  }
+
+  /** The text as a reader means it. JSON may spell any character as an escape. */
+  get plainText(): string {
+    if (!this.text.includes("\\") || this.json === null) return this.text;
+    return this.text.replace(/\\(?:u....|.)/g, (escape) => JSON.parse(`"${escape}"`));
+  }
+
+  /** Null unless the text is JSON. Numbers have the types of the schema. */
+  get json(): { value: unknown } | null {
+    if (this.#json !== undefined) return this.#json;
+    try {
+      if (this.decoded) return this.#json = { value: parseExactJson(this.decoded.typedJson()) };
+      const isCandidate = this.bytes.length <= MAX_PARSED_BYTES && /^\s*[[{]/.test(this.text);
+      return this.#json = isCandidate ? { value: parseExactJson(this.text) } : null;
+    } catch {
+      return this.#json = null;
+    }
+  }
+}
+
+export interface DecodedRecord extends Pick<ReadRecord, "partition" | "offset"> {
+  readonly timestamp: number;
+  readonly key: Content | null;
+  readonly value: Content | null;
+  readonly headers: readonly (readonly [string, Content | null])[];
+}
+
+async function contentOf(record: ReadRecord, part: RecordPart, decoder: RecordDecoder): Promise<Content> {
+  const bytes = record[part]!;
+  try {
+    return new Content(bytes, bytes.length <= MAX_PARSED_BYTES ? await decoder.decode(record, part) : null);
+  } catch (error) {
+    return new Content(bytes, null, errorText(error, { forPeople: true }).slice(0, MAX_PROBLEM_LENGTH));
+  }
+}
+
+export async function decodeRecord(record: ReadRecord, decoder: RecordDecoder): Promise<DecodedRecord> {
+  const { partition, offset, timestamp, key, value, headers } = record;
+  return {
+    partition,
+    offset,
+    timestamp: Number(timestamp),
+    key: key && await contentOf(record, "key", decoder),
+    value: value && await contentOf(record, "value", decoder),
+    headers: headers.map(({ key, value }) => [key, value && new Content(value)]),
+  };
+}

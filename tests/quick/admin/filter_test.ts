@@ -1,0 +1,78 @@
+import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import { Content } from "../../../lib/admin/records/content.ts";
+import { expressionFilter, textFilter } from "../../../lib/admin/records/filter.ts";
+import { parseInstant } from "../../../lib/base/time_text.ts";
+import { parseSchema } from "../../../lib/registry/formats/parse_schema.ts";
+
+const NOON = Date.parse("2027-01-05T12:00Z");
+
+async function withSchema(type, text, json, change = (bytes) => bytes) {
+  const schema = await parseSchema({ type, text, imports: [] });
+  const bytes = change(schema.encode(json));
+  return new Content(bytes, { type, json: schema.decode(bytes), typedJson: () => schema.decode(bytes, "typed") });
+}
+
+const recordOf = (parts) => ({
+  partition: 0,
+  offset: 0,
+  timestamp: NOON,
+  key: null,
+  value: null,
+  headers: [],
+  ...parts,
+});
+const matches = (expression, parts, zone = "UTC") =>
+  expressionFilter(expression, (text) => parseInstant(text, NOON, zone))(recordOf(parts));
+
+Deno.test("A filter compares Protobuf's integers as numbers, and its strings as text", async () => {
+  const text = `syntax = "proto3"; message Bill { int64 paid = 1; int64 total = 2; string a = 3; string b = 4;
+    repeated float rates = 5; map<string, Bill> parts = 6; }`;
+  const json = '{"paid":900,"total":1000,"a":"900","b":"1000","rates":[0.1],"parts":{"x":{"paid":9,"total":10}}}';
+  const value = await withSchema("PROTOBUF", text, json);
+  for (
+    const expression of [
+      "value.paid < value.total",
+      "value.a > value.b",
+      "value.rates[0] == 0.1",
+      "value.parts.x.paid < value.parts.x.total",
+    ]
+  ) {
+    assert.ok(matches(expression, { value }), expression);
+  }
+  assert.match(value.text, /"paid":"900".*"rates":\[0\.1\]/);
+});
+
+Deno.test("A filter compares an Avro string, float and decimal by their values", async () => {
+  assert.ok(matches('key == "k00"', { key: await withSchema("AVRO", '"string"', '"k00"') }));
+  assert.ok(matches("value == 0.1", { value: await withSchema("AVRO", '"float"', "0.1") }));
+  const items = { type: "bytes", logicalType: "decimal", precision: 9, scale: 2 };
+  const value = await withSchema("AVRO", JSON.stringify({ type: "array", items }), '["9.50","10.00"]');
+  assert.ok(matches("value[0] < value[1]", { value }));
+});
+
+Deno.test("An Any of an unknown type is shown as its type and bytes, beside the other fields", async () => {
+  const text = `syntax = "proto3"; import "google/protobuf/any.proto";
+    message Envelope { string id = 1; google.protobuf.Any event = 2; } message Known { float rate = 1; }`;
+  const json = '{"id":"e1","event":{"rate":0.1,"@type":"type.googleapis.com/Known"}}';
+  assert.equal((await withSchema("PROTOBUF", text, json)).text, json);
+  const renamed = (bytes) => Buffer.from(Buffer.from(bytes).toString("latin1").replace("Known", "Other"), "latin1");
+  const { text: unknown } = await withSchema("PROTOBUF", text, json, renamed);
+  assert.equal(unknown, '{"id":"e1","event":{"@type":"type.googleapis.com/Other","value":"Dc3MzD0="}}');
+});
+
+Deno.test("Text is found however JSON spells it", () => {
+  const value = new Content(Buffer.from(String.raw`{"name":"M\u00fcller \"\ud83e\uddc0\" \\u0041"}`));
+  for (const text of ["müller", '"🧀"', "M\\u00fc"]) assert.ok(textFilter(text, "value")(recordOf({ value })), text);
+  assert.ok(matches('value contains "Müller"', { value }));
+  assert.ok(!textFilter('" A', "value")(recordOf({ value })));
+});
+
+Deno.test("A timestamp is compared with a time in the given zone, and text that fits no number is refused", () => {
+  assert.ok(matches('timestamp > "2027-01-05" && timestamp > "1h ago" && timestamp < "2027-01-05 12:01"', {}));
+  assert.ok(matches('timestamp == "2027-01-05 7:00"', {}, "America/New_York"));
+  assert.throws(() => matches('timestamp > "01/05/2027"', {}), /is no time/);
+  assert.throws(() => matches('offset == "x"', {}), /offset is a number/);
+  const value = new Content(Buffer.from('{"created":5}'));
+  assert.throws(() => matches('value.created > "2027-01-05"', { value }), /compared with a number/);
+});
