@@ -1,6 +1,6 @@
 /** `kaas users`: the users that authenticate with a password. */
 
-import { Command } from "@commander-js/extra-typings";
+import { Command, Option } from "@commander-js/extra-typings";
 import type { CommandContext } from "../command_context.ts";
 import { collect, withClusterOptions } from "./cluster_options.ts";
 
@@ -26,7 +26,11 @@ export function usersCommand(context: CommandContext) {
           "may use this group, or * (repeatable; default for --consume: NAME and NAME.*)",
           collect,
         )
-        .option("--client-file <FILE>", "write the user's client.properties; the password is random by default"),
+        .option("--client-file <FILE>", "write the user's client.properties; the password is random by default")
+        .addOption(
+          new Option("--client-format <FORMAT>", "for which clients that file is (default: java)")
+            .choices(["java", "librdkafka"] as const),
+        ),
     )
     .addCommand(
       withPassword("set-password", "Change a user's password. Open connections and delegation tokens go on."),

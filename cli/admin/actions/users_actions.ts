@@ -1,11 +1,13 @@
 /** Implements `kaas users`. */
 
+import { resolve } from "node:path";
 import { aclLines, servedAcls } from "../../../lib/admin/operations/acls.ts";
 import { effectiveAcls } from "../../../lib/admin/operations/changes/acls.ts";
 import { planTopicCreation } from "../../../lib/admin/operations/changes/topics.ts";
 import { planPassword, planUserDeletion } from "../../../lib/admin/operations/changes/users.ts";
-import { clientProperties, type ClientSettings } from "../../../lib/admin/operations/security.ts";
+import { clientProperties, type ClientSettings, librdkafkaProperties } from "../../../lib/admin/operations/security.ts";
 import { servedUsers, storedUsers, type Users } from "../../../lib/admin/operations/users.ts";
+import { shellWord } from "../../../lib/base/advice.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import { stopOnFailure } from "../../../lib/base/lifecycle.ts";
 import { errorText } from "../../../lib/base/observability/logger.ts";
@@ -29,12 +31,20 @@ interface UserOptions extends ConnectedOptions {
   readonly consume?: string[];
   readonly group?: string[];
   readonly clientFile?: string;
+  readonly clientFormat?: "java" | "librdkafka";
 }
 
 /** The connection of a command without `--data`. */
 interface Session {
   readonly client: ClusterClient;
   readonly settings: ClientSettings;
+}
+
+interface NewFile {
+  readonly path: string;
+  readonly text: string;
+  /** What the command says about the file. */
+  readonly advice: string;
 }
 
 export function list(context: CommandContext, options: UserOptions): Promise<void> {
@@ -55,7 +65,10 @@ export function setPassword(
   user: string,
   isNew: boolean,
 ): Promise<void> {
-  const { clientFile } = options;
+  const { clientFile, clientFormat } = options;
+  if (clientFormat !== undefined && clientFile === undefined) {
+    throw new UsageError(["--client-format: name the file with --client-file"]);
+  }
   const acls = aclsOf(user, options);
   if (options.data !== undefined && (acls.length > 0 || clientFile !== undefined)) {
     throw new UsageError(["--data: --produce, --consume, --group and --client-file need a running broker"]);
@@ -65,11 +78,13 @@ export function setPassword(
   return withUsers({ ...context, giveUp }, options, async (users, session) => {
     const plan = await planPassword(users, { user, isNew, password: () => password });
     const password: string = await newPassword(user, options);
-    if (clientFile !== undefined) await writeClientFile(clientFile, session!, user, password);
+    const files = await clientFiles(options, session!, user, password);
+    const created: string[] = [];
     // The user comes last, so that the command can be repeated after a failure.
     const { lines } = await stopOnFailure(
-      { stop: async () => void (clientFile && await Deno.remove(clientFile)) },
+      { stop: async () => void await Promise.all(created.map((path) => Deno.remove(path))) },
       async () => {
+        for (const file of files) created.push(await createFile(file));
         if (acls.length > 0) await grant(session!, acls);
         return await plan.run(() => {});
       },
@@ -79,7 +94,7 @@ export function setPassword(
       lines: [
         ...lines,
         ...acls.length > 0 ? aclLines(acls) : [],
-        ...clientFile === undefined ? [] : [`Authenticate with --command-config ${clientFile}`],
+        ...files.map(({ advice }) => advice),
       ],
     });
   });
@@ -125,27 +140,43 @@ async function grant({ client }: Session, acls: readonly Acl[]): Promise<void> {
   if (failures.length > 0) throw new CommandFailure(failures.join("; "));
 }
 
-/** Writes a new file with which the user reaches the same listener as this command. @throws {CommandFailure} */
-async function writeClientFile(path: string, { settings }: Session, user: string, password: string): Promise<void> {
+/** Returns the files with which the user reaches the same listener as this command. @throws {CommandFailure} */
+async function clientFiles(options: UserOptions, session: Session, user: string, password: string): Promise<NewFile[]> {
+  const { clientFile: path, clientFormat } = options;
+  if (path === undefined) return [];
+  const { settings } = session;
   const protocol = settings["security.protocol"]!;
   if (!protocol.startsWith("SASL")) {
     throw new CommandFailure("--client-file: connect to a listener that asks for a password");
   }
   const { trustedCertificates } = await import("../../../lib/security/tls/client_tls.ts");
   const caCerts = (await trustedCertificates(settings)).map(({ pem }) => pem).join("");
-  const text = clientProperties({
-    bootstrap: settings["bootstrap.servers"]!,
-    hasTls: protocol.endsWith("SSL"),
-    caCerts,
-    user,
-    password,
-  });
+  const login = { bootstrap: settings["bootstrap.servers"]!, hasTls: protocol.endsWith("SSL"), user, password };
+  if (clientFormat !== "librdkafka") {
+    return [{
+      path,
+      text: clientProperties({ ...login, caCerts }),
+      advice: `Authenticate with --command-config ${path}`,
+    }];
+  }
+  const caFile = caCerts === "" ? null : resolve(`${path}.ca.crt`);
+  return [
+    { path, text: librdkafkaProperties({ ...login, caFile }), advice: `Authenticate with kcat -F ${shellWord(path)}` },
+    ...caFile === null
+      ? []
+      : [{ path: caFile, text: caCerts, advice: `That file needs the CA's certificate in ${caFile}` }],
+  ];
+}
+
+/** Returns the file's path. @throws {CommandFailure} */
+async function createFile({ path, text }: NewFile): Promise<string> {
   if (isDescriptor(path) || path === "/dev/stdout") {
     throw new CommandFailure(`cannot create ${path}: expected a new file, not a pipe`);
   }
   await Deno.writeTextFile(path, text, { createNew: true, mode: 0o600 }).catch((error) => {
     throw new CommandFailure(`cannot create ${path}: ${errorText(error, { forPeople: true })}`);
   });
+  return path;
 }
 
 async function newPassword(user: string, { passwordFile, clientFile }: UserOptions): Promise<string> {

@@ -2,6 +2,7 @@
 
 import { Buffer } from "node:buffer";
 import { fileURLToPath } from "node:url";
+import { CommandFailure } from "../../base/command_errors.ts";
 import type { Connect } from "../../network/client/connection.ts";
 import { connectTcp } from "../../network/client/transport.ts";
 import { authenticate, type SaslCredentials } from "../../security/sasl/client.ts";
@@ -29,15 +30,16 @@ export async function secureConnector(settings: ClientSettings): Promise<Connect
   });
 }
 
+/** How a user reaches a listener. */
+interface Login {
+  readonly bootstrap: string;
+  readonly hasTls: boolean;
+  readonly user: string;
+}
+
 /** Returns a `client.properties` for kaas and for Java clients, which needs no other file. */
 export function clientProperties(
-  { bootstrap, hasTls, caCerts, user, password }: {
-    bootstrap: string;
-    hasTls: boolean;
-    caCerts: string;
-    user: string;
-    password: string | null;
-  },
+  { bootstrap, hasTls, caCerts, user, password }: Login & { caCerts: string; password: string | null },
 ): string {
   const login = `username=${JSON.stringify(user)} password=${JSON.stringify(password)}`;
   return propertiesText({
@@ -48,6 +50,28 @@ export function clientProperties(
     "ssl.truststore.type": caCerts && "PEM",
     "ssl.truststore.certificates": caCerts.trim(),
   });
+}
+
+/**
+ * Returns a configuration of librdkafka, as `kcat -F` reads it. That form has no escapes and no values of several lines,
+ * so the CA's certificates need a file of their own.
+ * @throws {CommandFailure} for a value that would be read as another
+ */
+export function librdkafkaProperties(
+  { bootstrap, hasTls, caFile, user, password }: Login & { caFile: string | null; password: string },
+): string {
+  const settings = {
+    "bootstrap.servers": bootstrap,
+    "security.protocol": hasTls ? "SASL_SSL" : "SASL_PLAINTEXT",
+    "sasl.mechanism": "SCRAM-SHA-512",
+    "sasl.username": user,
+    "sasl.password": password,
+    ...caFile !== null && { "ssl.ca.location": caFile },
+  };
+  return Object.entries(settings).map(([name, value]) => {
+    if (!/^\s|\s$|\p{Cc}/u.test(value)) return `${name}=${value}\n`;
+    throw new CommandFailure(`in librdkafka's form, ${name} cannot have control characters, or spaces at its ends`);
+  }).join("");
 }
 
 /** Formats the settings that have a value as Java properties. */

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { tool } from "../../support/clients/kafka_tools.ts";
 import { RawClient } from "../../support/clients/raw_client.ts";
+import { clientCommand } from "../../support/clients/toolchain.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { brokerCommand, start } from "../../support/processes/broker_task.ts";
 import { run } from "../../support/processes/command_line.ts";
@@ -59,6 +60,35 @@ securityTest("--secure enables TLS, SASL and ACLs, and users create writes a wor
     "a deleted administrator stays deleted",
   );
 }, "kafka-tools");
+
+securityTest(
+  "users create --client-format librdkafka writes a file with which kcat reaches a --secure broker",
+  async (pki) => {
+    const data = pki.path("data");
+    await using _broker = await started(["--secure", "--data", data, "--listen", `localhost:${freePort()}`]);
+    const admin = ["--command-config", `${data}/__cluster/secure/admin.properties`];
+    const create = (user: string, ...flags: string[]) =>
+      run(["users", "create", user, "--client-format", "librdkafka", ...flags, ...admin]);
+    const file = pki.path("alice.conf");
+    const password = ["--password-file", pki.write("password", 'a #b="\\é')];
+    assert.equal(
+      (await create("alice", "--produce", "t", "--consume", "t", "--client-file", file, ...password)).err,
+      "",
+    );
+    assert.equal(Deno.statSync(file).mode! & 0o777, 0o600);
+    const kcat = (...flags: string[]) => pki.run(clientCommand("kcat")![0], "-F", file, "-t", "t", ...flags);
+    kcat("-P", "-l", pki.write("input", "hello\n"));
+    assert.match(kcat("-C", "-e", "-q"), /^hello$/m);
+
+    assert.equal((await create("bob")).code, 2);
+    const spaced = ["--password-file", pki.write("spaced", "a\tb")];
+    assert.match((await create("bob", "--client-file", pki.path("bob.conf"), ...spaced)).err, /password cannot have/);
+    pki.write("bob.conf.ca.crt", "taken");
+    assert.match((await create("bob", "--client-file", pki.path("bob.conf"))).err, /cannot create .*ca.crt/);
+    assert.throws(() => Deno.statSync(pki.path("bob.conf")), Deno.errors.NotFound);
+  },
+  "kcat",
+);
 
 securityTest(
   "A --secure broker cannot join an open cluster, and health names a broker that lacks the client's listener",
