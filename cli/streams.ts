@@ -35,15 +35,23 @@ export const processStreams: Streams = {
   },
   async write(bytes) {
     try {
-      for (let at = 0; at < bytes.length;) at += await Deno.stdout.write(bytes.subarray(at));
+      // A file waits for no reader, so it is not worth a trip to another thread.
+      const method = outIsFile() ? "writeSync" : "write";
+      for (let at = 0; at < bytes.length;) at += await Deno.stdout[method](bytes.subarray(at));
       return true;
     } catch (error) {
       if (error instanceof Deno.errors.BrokenPipe) return false;
       throw new CommandFailure(`cannot write the output: ${errorText(error)}`);
     }
   },
-  outIsFile: () => fstatSync(1).isFile(),
+  outIsFile,
 };
+
+let isOutFile: boolean | undefined;
+
+function outIsFile(): boolean {
+  return isOutFile ??= fstatSync(1).isFile();
+}
 
 async function* chunksOf(path: string): AsyncGenerator<Uint8Array> {
   try {

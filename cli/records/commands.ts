@@ -6,7 +6,7 @@ import type { CommandContext } from "../command_context.ts";
 
 export function produceCommand(context: CommandContext) {
   const command = new Command("produce")
-    .description("Write records to a topic, one for each line of input.")
+    .description("Write records to a topic, one for each input line.")
     .argument("<TOPIC>", "name of the topic; created if missing, where the broker allows that")
     .argument("[FILE...]", "files to read (default: standard input)")
     .option("-k, --key <KEY>", "key of the records that have none")
@@ -42,12 +42,16 @@ Exits with 0 only if all records were acknowledged.
 
 export function consumeCommand(context: CommandContext) {
   const command = new Command("consume")
-    .description("Print the records of topics, up to their current end.")
+    .description("Print the records of topics.")
     .argument("<TOPIC...>", "topics, or some of their partitions: orders:0,2")
     .option("--from <POSITION>", "where to begin in each partition (default: start); 'end' implies --follow")
     .addOption(new Option("--until <POSITION>", "stop before this position (default: end)").conflicts("follow"))
     .option("-F, --follow", "wait for new records")
-    .option("-n, --count <N>", "stop after N records", integerFrom(1))
+    .addOption(
+      new Option("--filter <EXPRESSION>", "print only the records that match, as in the console")
+        .conflicts(["group", "shareGroup"]),
+    )
+    .option("-n, --count <N>", "stop after printing N records", integerFrom(1))
     .option("-g, --group <GROUP>", "join this group, begin at its offsets if it has any, and commit what is printed")
     .addOption(new Option("-f, --format <FORMAT>", "layout of the output (default: '%v\\n')").conflicts("json"))
     .addOption(
@@ -60,8 +64,14 @@ export function consumeCommand(context: CommandContext) {
         "uncommitted",
       ]),
     )
+    .addOption(
+      new Option("--nested", "like --json, but print keys and values that are JSON as objects and arrays")
+        .conflicts("format"),
+    )
     .option("--decode", "print data with a registered schema as JSON also with --json, and fail if that is impossible")
-    .addOption(new Option("--raw", "do not decode data with a registered schema").conflicts("decode"))
+    .addOption(
+      new Option("--raw", "print exact bytes: decode nothing, and escape nothing in a terminal").conflicts("decode"),
+    )
     .option("--uncommitted", "include the records of open and aborted transactions")
     .option("--fail-if-empty", "exit with 1 if there was no record");
   return withClusterOptions(command, "print each record as one line of JSON")
@@ -72,6 +82,8 @@ POSITION: start, end, an offset (42), offsets before the end (-10), or a time: n
   '2 hours ago', 1h30m, 2026-01-31, 2026-01-31T12:00:00Z, @1769860800000. Times without a zone are local.
 FORMAT: %k key, %v value, %h headers, %t topic, %p partition, %o offset, %T timestamp in ms, %d date and time,
   %K and %V sizes in bytes (-1 for null); \\n \\r \\t \\0 \\\\ %%.
+EXPRESSION: key, value, headers, partition, offset, timestamp; == != < <= > >= contains && || !
+  kaas consume orders --filter 'value.total > 100 && headers.source == "web"'
   kaas consume orders --from -10 --follow
   kaas consume orders --from yesterday --until today -f '%d %k %v\\n'
   kaas consume orders --json | kaas produce copy --json`,

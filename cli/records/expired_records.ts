@@ -23,9 +23,9 @@ export function expiryCheck(
 ): (records: readonly NewRecord[]) => Promise<void> {
   let retention: Retention | undefined;
   return async (records) => {
-    const stamps = records.map(({ timestamp = -1 }) => Number(timestamp)).filter((timestamp) => timestamp >= 0);
-    if (stamps.length === 0) return;
-    const oldestMs = stamps.reduce((one, other) => Math.min(one, other));
+    let oldestMs = Infinity;
+    for (const { timestamp = -1 } of records) if (timestamp >= 0) oldestMs = Math.min(oldestMs, Number(timestamp));
+    if (oldestMs === Infinity) return;
     retention ??= await retentionOf(client, topic);
     if (clock.wallMs() - oldestMs <= retention.maxAgeMs) return;
     throw new CommandFailure(

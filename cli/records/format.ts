@@ -2,13 +2,15 @@
 
 import { Buffer } from "node:buffer";
 import { UsageError } from "../../lib/base/command_errors.ts";
+import { printable } from "../../lib/base/text_table.ts";
 import type { ReadRecord } from "../../lib/network/client/record_reader.ts";
 import type { NewRecord } from "../../lib/network/client/record_writer.ts";
+import type { ByteSink } from "../../lib/protocol/records/byte_sink.ts";
 
 export const DEFAULT_FORMAT = "%v\\n";
 
-/** Turns a record into pieces of output. */
-export type Printer = (record: ReadRecord) => Uint8Array[];
+/** Appends a record, or a part of it, to the output. */
+export type Printer = (record: ReadRecord, out: ByteSink) => void;
 
 /** How input is cut into records. */
 export interface InputLayout {
@@ -17,9 +19,9 @@ export interface InputLayout {
   /** Whether every piece is a record, so that a file need not be parsed before it is written. */
   readonly takesAnything?: boolean;
   /** Returns why a piece of the input is not to be written, to follow "N lines"; null for a record. */
-  whySkipped?(bytes: Buffer, topic: string): string | null;
+  whySkipped?(bytes: Uint8Array, topic: string): string | null;
   /** @throws {SyntaxError} */
-  parse(bytes: Buffer): NewRecord;
+  parse(bytes: Uint8Array): NewRecord;
 }
 
 const ESCAPES: Readonly<Record<string, string>> = {
@@ -48,30 +50,54 @@ const printed: Readonly<Record<string, (record: ReadRecord) => Uint8Array | stri
   "%V": ({ value }) => value?.length ?? -1,
 };
 
-const parsed: Readonly<Record<string, (bytes: Buffer) => NewRecord>> = {
-  "%k": (key) => ({ key: key.length === 0 ? null : key }),
-  "%v": (value) => ({ value }),
-  "%h": (bytes) => ({ headers: bytes.length === 0 ? [] : parseHeaders(bytes) }),
-  "%p": (bytes) => ({ partition: integerOf(`${bytes}`) }),
-  "%T": (bytes) => ({ timestamp: integerOf(`${bytes}`) }),
+const parsed: Readonly<Record<string, (record: NewRecord, bytes: Uint8Array) => unknown>> = {
+  "%k": (record, key) => record.key = key.length === 0 ? null : key,
+  "%v": (record, value) => record.value = value,
+  "%h": (record, bytes) => record.headers = bytes.length === 0 ? [] : parseHeaders(bytes),
+  "%p": (record, bytes) => record.partition = integerOf(textOf(bytes)),
+  "%T": (record, bytes) => record.timestamp = integerOf(textOf(bytes)),
 };
 
 /** What kcat calls the value and its size. */
 const ALIASES: Readonly<Record<string, string>> = { "%s": "%v", "%S": "%V" };
 
-/** @throws {UsageError} */
-export function formatPrinter(format: string): Printer {
+const utf8 = new TextDecoder("utf-8", { ignoreBOM: true });
+
+export function textOf(bytes: Uint8Array): string {
+  return utf8.decode(bytes);
+}
+
+/** Returns a printer whose output cannot control a terminal. Bytes that are not UTF-8 become U+FFFD. */
+export function escaping(printer: Printer): Printer {
+  return (record, out) => {
+    const start = out.length;
+    printer(record, out);
+    const text = printable(textOf(out.written(start)), "\n\t");
+    out.length = start;
+    out.addText(text);
+  };
+}
+
+/**
+ * @param isEscaping whether the fields are {@link escaping}. The text between them is the user's own, and stays as it is
+ * @throws {UsageError}
+ */
+export function formatPrinter(format: string, isEscaping: boolean): Printer {
   const { fields, literals } = compile(format, printed);
   if (fields.length === 0) {
     throw new UsageError(["--format: expected a field, such as '%k %v\\n'; for JSON, use --json"]);
   }
-  return (record) => {
-    const pieces: Uint8Array[] = [literals[0]];
-    fields.forEach((field, at) => {
-      const value = field(record);
-      pieces.push(value instanceof Uint8Array ? value : Buffer.from(`${value ?? ""}`), literals[at + 1]);
-    });
-    return pieces;
+  const printers = fields.map((field): Printer => (record, out) => {
+    const value = field(record);
+    if (value instanceof Uint8Array) out.add(value);
+    else if (value !== null) out.addText(`${value}`);
+  }).map((printer) => isEscaping ? escaping(printer) : printer);
+  return (record, out) => {
+    out.add(literals[0]);
+    for (let at = 0; at < printers.length; at++) {
+      printers[at](record, out);
+      out.add(literals[at + 1]);
+    }
   };
 }
 
@@ -85,22 +111,34 @@ export function formatLayout(format: string): InputLayout {
       "--format: expected fields with text between them, such as '%k %v\\n'; for JSON, use --json",
     ]);
   }
+  const mismatch = () => new SyntaxError(`does not match the format ${format}`);
   return {
-    terminator: terminator.length === 0 ? Buffer.from("\n") : terminator,
+    terminator: terminator.length === 0 ? Uint8Array.of(0x0a) : terminator,
     takesAnything: prefix.length === 0 && fields.length === 1 && fields[0] === parsed["%v"],
     parse(bytes) {
-      const record: NewRecord = {};
+      const record: NewRecord = { partition: undefined, key: null, value: undefined };
       let start = prefix.length;
-      if (start > 0 && bytes.indexOf(prefix) !== 0) throw new SyntaxError(`does not match the format ${format}`);
-      fields.forEach((field, at) => {
-        const end = at < separators.length ? bytes.indexOf(separators[at], start) : bytes.length;
-        if (end < 0) throw new SyntaxError(`does not match the format ${format}`);
-        Object.assign(record, field(bytes.subarray(start, end)));
-        start = end + (separators.at(at)?.length ?? 0);
-      });
+      if (start > 0 && indexOfBytes(bytes, prefix, 0) !== 0) throw mismatch();
+      for (let at = 0; at < separators.length; at++) {
+        const end = indexOfBytes(bytes, separators[at], start);
+        if (end < 0) throw mismatch();
+        fields[at](record, bytes.subarray(start, end));
+        start = end + separators[at].length;
+      }
+      fields[separators.length](record, start === 0 ? bytes : bytes.subarray(start));
       return record;
     },
   };
+}
+
+/** Returns where `sought` first occurs from `start` on, or −1. Buffer's search takes longer to call than a line to scan. */
+export function indexOfBytes(bytes: Uint8Array, sought: Uint8Array, start: number): number {
+  for (let at = start; (at = bytes.indexOf(sought[0], at)) >= 0; at++) {
+    let equal = 1;
+    while (equal < sought.length && bytes[at + equal] === sought[equal]) equal++;
+    if (equal === sought.length) return at;
+  }
+  return -1;
 }
 
 /** Parses `NAME=TEXT`. A name alone has a null value. */
@@ -110,8 +148,8 @@ export function parseHeader(text: string): { key: string; value: string | null }
 }
 
 /** Parses headers with commas between them. Latin-1 keeps the bytes of their values as they are. */
-function parseHeaders(bytes: Buffer): NewRecord["headers"] {
-  return bytes.toString("latin1").split(",").map(parseHeader).map(({ key, value }) => ({
+function parseHeaders(bytes: Uint8Array): NewRecord["headers"] {
+  return Buffer.from(bytes).toString("latin1").split(",").map(parseHeader).map(({ key, value }) => ({
     key: `${Buffer.from(key, "latin1")}`,
     value: value === null ? null : Buffer.from(value, "latin1"),
   }));
@@ -130,7 +168,7 @@ function compile<Field>(format: string, known: Readonly<Record<string, Field>>) 
       throw new UsageError([`--format: ${token} is not accepted, expected one of ${expected}`]);
     }
   }
-  return { fields, literals: texts.map((text) => Buffer.from(text)) };
+  return { fields, literals: texts.map((text) => new TextEncoder().encode(text)) };
 }
 
 function integerOf(text: string): number {

@@ -5,8 +5,9 @@ import { CommandFailure } from "../../lib/base/command_errors.ts";
 import { utf8Chunks } from "../../lib/base/text_decoding.ts";
 import { sizeText } from "../../lib/base/text_table.ts";
 import type { NewRecord } from "../../lib/network/client/record_writer.ts";
+import { concatenate } from "../../lib/protocol/records/concatenate.ts";
 import type { Input } from "../streams.ts";
-import type { InputLayout } from "./format.ts";
+import { indexOfBytes, type InputLayout } from "./format.ts";
 
 /** How input that is text is read. */
 export interface TextRules {
@@ -24,6 +25,9 @@ export interface Reading {
   readonly text: TextRules | null;
 }
 
+const LF = 0x0a;
+const CR = 0x0d;
+
 export const BLANK = "without text";
 /** The default of `socket.request.max.bytes`. */
 const MAX_RECORD_BYTES = 100 * 1024 * 1024;
@@ -39,7 +43,7 @@ export async function* readRecords(
   skipped = new Map<string, number>(),
 ): AsyncGenerator<{ records: NewRecord[]; bytes: number }> {
   const { terminator, whySkipped, parse } = layout;
-  const unit = terminator?.filter((byte) => byte === 0x0a).length === 1 ? "line" : "record";
+  const unit = terminator?.filter((byte) => byte === LF).length === 1 ? "line" : "record";
   const skipsBlanks = text?.keepsBlankLines === false;
   let count = 0;
   const failure = (problem: string) => new CommandFailure(`${input.name}, ${unit} ${count + 1}: ${problem}`);
@@ -81,13 +85,24 @@ export async function isPlainlyValid(file: Input, { layout, text }: Reading): Pr
 }
 
 async function* textOf({ chunks }: Input, { keepsCrlf }: TextRules): AsyncGenerator<Uint8Array> {
-  for await (const chunk of utf8Chunks(chunks)) {
-    const isDone = keepsCrlf || !chunk.includes(0x0d);
-    yield isDone ? chunk : Buffer.from(chunk.toString("latin1").replaceAll("\r\n", "\n"), "latin1");
-  }
+  for await (const chunk of utf8Chunks(chunks)) yield keepsCrlf ? chunk : withoutCrlf(plainView(chunk));
 }
 
-function isBlank(bytes: Buffer): boolean {
+/** Returns a text with LF in place of each CRLF. */
+function withoutCrlf(text: Uint8Array): Uint8Array {
+  if (!text.includes(CR)) return text;
+  const kept = new Uint8Array(text.length);
+  let length = 0;
+  for (let at = 0; at < text.length; at++) if (text[at] !== CR || text[at + 1] !== LF) kept[length++] = text[at];
+  return kept.subarray(0, length);
+}
+
+/** A Buffer's searches and views take several times as long as those of a plain array. */
+function plainView(bytes: Uint8Array): Uint8Array {
+  return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);
+}
+
+function isBlank(bytes: Uint8Array): boolean {
   for (let at = 0; at < bytes.length; at++) {
     if (bytes[at] > 0x20 || !/\s/.test(String.fromCharCode(bytes[at]))) return false;
   }
@@ -95,7 +110,7 @@ function isBlank(bytes: Buffer): boolean {
 }
 
 /** Cuts the input at each terminator. The last piece needs none. */
-async function* split({ name, chunks }: Input, terminator: Uint8Array | null): AsyncGenerator<Buffer[]> {
+async function* split({ name, chunks }: Input, terminator: Uint8Array | null): AsyncGenerator<Uint8Array[]> {
   let held: Uint8Array[] = [];
   let heldBytes = 0;
   for await (const chunk of chunks) {
@@ -105,10 +120,10 @@ async function* split({ name, chunks }: Input, terminator: Uint8Array | null): A
       throw new CommandFailure(`${name}: a record is larger than ${sizeText(MAX_RECORD_BYTES)}`);
     }
     if (terminator === null || !chunk.includes(terminator.at(-1)!)) continue;
-    const bytes = Buffer.concat(held);
-    const pieces: Buffer[] = [];
+    const bytes = plainView(concatenate(held));
+    const pieces: Uint8Array[] = [];
     let start = 0;
-    for (let end; (end = bytes.indexOf(terminator, start)) >= 0; start = end + terminator.length) {
+    for (let end; (end = indexOfBytes(bytes, terminator, start)) >= 0; start = end + terminator.length) {
       pieces.push(bytes.subarray(start, end));
     }
     held = [bytes.subarray(start)];

@@ -1,6 +1,6 @@
 /**
  * Implements `kaas produce`. Regular files are checked first. After that, whatever input has arrived is written at once,
- * and acknowledged before more is read.
+ * and acknowledged before more is written.
  */
 
 import { shellWord } from "../../lib/base/advice.ts";
@@ -78,7 +78,8 @@ export async function produce(
         }
       }
       for (const input of inputs) {
-        for await (const { records, bytes } of readRecords(input, reading, skipped)) {
+        const read = readRecords(input, reading, skipped);
+        for await (const { records, bytes } of input.size < Infinity ? oneAhead(read) : read) {
           if (!options.yes) await refuseExpired(records);
           await writer.write(records);
           if (!isTyped) bar.advance(bytes, counted(writer.acknowledged, "record"));
@@ -104,6 +105,19 @@ export async function produce(
   if (terminal.errIsTerminal) terminal.err(`Wrote ${counted(count, "record")} to ${topic}.\n`);
 }
 
+/** Gets each item while the one before is in use. */
+async function* oneAhead<T>(items: AsyncIterator<T>): AsyncGenerator<T> {
+  try {
+    for (let coming = items.next(), item; !(item = await coming).done; yield item.value) {
+      coming = items.next();
+      // A failure is thrown when its turn comes.
+      coming.catch(() => {});
+    }
+  } finally {
+    await items.return?.();
+  }
+}
+
 /** Returns the layout of the input. Its records are completed from the flags. */
 function layoutOf(options: ProduceOptions): InputLayout {
   const { format = DEFAULT_FORMAT, json, whole } = options;
@@ -112,14 +126,12 @@ function layoutOf(options: ProduceOptions): InputLayout {
   return {
     ...layout,
     parse(bytes) {
-      const { key, value, headers, timestamp, partition = options.partition } = parse(bytes);
-      return {
-        partition,
-        timestamp,
-        key: key ?? options.key,
-        value: options.tombstones && value?.length === 0 ? null : value,
-        headers: headers?.concat(common) ?? common,
-      };
+      const record = parse(bytes);
+      record.partition ??= options.partition;
+      record.key ??= options.key;
+      if (options.tombstones && record.value?.length === 0) record.value = null;
+      if (common.length > 0) record.headers = record.headers?.concat(common) ?? common;
+      return record;
     },
   };
 }

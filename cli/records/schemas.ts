@@ -1,22 +1,21 @@
 /** Records with registered schemas, as JSON on the command line. */
 
-import { Buffer } from "node:buffer";
+import { isUtf8 } from "node:buffer";
 import { RegistryClient } from "../../lib/admin/schemas/client.ts";
-import { RecordDecoder } from "../../lib/admin/schemas/record_decoder.ts";
-import { andThen } from "../../lib/base/async/yielding.ts";
-import { systemClock } from "../../lib/base/clock.ts";
+import type { Decoded, RecordDecoder } from "../../lib/admin/schemas/record_decoder.ts";
 import { CommandFailure } from "../../lib/base/command_errors.ts";
 import { errorText } from "../../lib/base/observability/logger.ts";
 import { printable } from "../../lib/base/text_table.ts";
 import type { ClusterClient } from "../../lib/network/client/cluster_client.ts";
 import type { ReadRecord } from "../../lib/network/client/record_reader.ts";
+import { ByteSink } from "../../lib/protocol/records/byte_sink.ts";
 import { RegistryError } from "../../lib/registry/api.ts";
 import { parseSchema } from "../../lib/registry/formats/parse_schema.ts";
 import { type RecordPart, schemaHeaderOf, withSchemaId } from "../../lib/registry/schema_ids.ts";
 import { type Terminal } from "../terminal.ts";
 import type { InputLayout } from "./format.ts";
 
-const strictUtf8 = new TextDecoder("utf-8", { fatal: true });
+const utf8 = new TextDecoder();
 
 export interface EncodingOptions {
   /** `SUBJECT` or `SUBJECT:VERSION`. */
@@ -48,6 +47,9 @@ async function encoding(
   const [, subject, version] = /^(.*?)(?::(\d+))?$/s.exec(name)!;
   const registered = await registry.version(subject, version ? Number(version) : undefined);
   const schema = await parseSchema(await registry.sourceOf(registered));
+  const header = schemaHeaderOf(part);
+  const prefix = withSchemaId(registered.id, new Uint8Array(0));
+  const out = new ByteSink();
   return {
     ...layout,
     takesAnything: false,
@@ -56,16 +58,14 @@ async function encoding(
       const json = record[part];
       if (json === null || json === undefined) return record;
       // A copied header would name another schema, and take precedence.
-      const headers = record.headers?.filter(({ key }) => key !== schemaHeaderOf(part));
+      record.headers = record.headers?.filter(({ key }) => key !== header);
       try {
-        return {
-          ...record,
-          headers,
-          [part]: withSchemaId(
-            registered.id,
-            schema.encode(typeof json === "string" ? json : strictUtf8.decode(json), message),
-          ),
-        };
+        if (typeof json !== "string" && !isUtf8(json)) throw new SyntaxError("not UTF-8 text");
+        const data = schema.encode(typeof json === "string" ? json : utf8.decode(json), message);
+        out.add(prefix);
+        out.add(data);
+        record[part] = out.take();
+        return record;
       } catch (error) {
         throw new SyntaxError(`the ${part} does not match the schema of ${subject}: ${(error as Error).message}`);
       }
@@ -73,27 +73,51 @@ async function encoding(
   };
 }
 
-/** Returns a record with JSON in place of its encoded parts. Synchronous if there are none. */
-export type Decode = (record: ReadRecord) => ReadRecord | Promise<ReadRecord>;
+/** Says where a record is that could not be decoded, and why. */
+export function problemText({ topic, partition, offset }: ReadRecord, problem: string): string {
+  return `${topic}/${partition}, offset ${offset}: ${printable(problem)}`;
+}
 
 /**
- * Any binary data can look as if it named a schema, so what cannot be decoded stays as it is, with one warning.
+ * Returns a function that puts JSON in place of a record's encoded parts, valid until its next call. It is synchronous
+ * unless it has to look up a schema. Any binary data can look as if it named one, so what cannot be decoded stays as it
+ * is, with one warning.
  * @param isStrict whether to throw {@link CommandFailure} instead
  */
-export function decoding(client: ClusterClient, terminal: Terminal, isStrict: boolean): Decode {
-  const decoder = new RecordDecoder(RegistryClient.of(client), systemClock);
+export function decoding(
+  decoder: RecordDecoder,
+  terminal: Terminal,
+  isStrict: boolean,
+): (record: ReadRecord) => ReadRecord | Promise<ReadRecord> {
+  const texts = new ByteSink();
   let hasFailed = false;
-  function decodePart(record: ReadRecord, part: RecordPart) {
-    return decoder.decode(record, part)?.then(({ json }) => ({ ...record, [part]: Buffer.from(json) }), (error) => {
-      const problem = `${record.topic}/${record.partition}, offset ${record.offset}: ${
-        printable(errorText(error, { forPeople: true }))
-      }`;
-      if (isStrict) throw new CommandFailure(problem);
-      const isUnknown = error.cause instanceof RegistryError && error.cause.status === 404;
-      if (!hasFailed && !isUnknown) terminal.err(`${problem}. Such records are printed as they are.\n`);
-      hasFailed = true;
-      return record;
-    }) ?? record;
+
+  function bytesOf({ json }: Decoded): Uint8Array {
+    const start = texts.length;
+    texts.addText(json);
+    return texts.written(start);
   }
-  return (record) => andThen(decodePart(record, "value"), (decoded) => decodePart(decoded, "key"));
+
+  function fail(record: ReadRecord, error: Error): void {
+    const problem = problemText(record, errorText(error, { forPeople: true }));
+    if (isStrict) throw new CommandFailure(problem);
+    const isUnknown = error.cause instanceof RegistryError && error.cause.status === 404;
+    if (!hasFailed && !isUnknown) terminal.err(`${problem}. Such records are printed as they are.\n`);
+    hasFailed = true;
+  }
+
+  function decodePart(record: ReadRecord, part: RecordPart): ReadRecord | Promise<ReadRecord> {
+    const decoded = decoder.decode(record, part);
+    if (decoded instanceof Promise) {
+      return decoded.then((late) => record[part] = bytesOf(late), (error) => fail(record, error)).then(() => record);
+    }
+    if (decoded !== null) record[part] = bytesOf(decoded);
+    return record;
+  }
+
+  return (record) => {
+    texts.clear();
+    const decoded = decodePart(record, "value");
+    return decoded instanceof Promise ? decoded.then(() => decodePart(record, "key")) : decodePart(record, "key");
+  };
 }

@@ -31,10 +31,15 @@ export interface RecordSink {
   /** How many more are wanted. */
   room(): number;
   /** Resolves to true once all of them are dealt with, or to false if they may not be. */
-  take(records: readonly ReadRecord[]): Promise<boolean>;
+  take(records: Iterable<ReadRecord>): Promise<boolean>;
 }
 
-const MAX_RECORDS = 500;
+/**
+ * How many records a fetch locks. Each costs a sync, so the number doubles while the output is quick. Otherwise it stays
+ * small, so that the locks neither expire nor keep other members idle.
+ */
+const RECORDS = { least: 500, most: 4000 };
+const QUICK_MS = 50;
 const WAIT_MS = 200;
 const JOINING = 0;
 const LEAVING = -1;
@@ -45,6 +50,7 @@ export class ShareMember {
   readonly #leaders: Leaders;
   #epoch = JOINING;
   #dueMs = 0;
+  #maxRecords = RECORDS.least;
 
   constructor(
     private readonly client: ClusterClient,
@@ -77,15 +83,20 @@ export class ShareMember {
     let hasAcquired = false;
     await this.#leaders.ask(this.partitions, (nodeId, led) =>
       turns.run(async () => {
-        const parts = sink.room() > 0 ? await this.#fetch(nodeId, led, Math.min(sink.room(), MAX_RECORDS)) : [];
+        const parts = sink.room() > 0 ? await this.#fetch(nodeId, led, Math.min(sink.room(), this.#maxRecords)) : [];
         const acquired = parts.filter(({ acquiredRecords }) => acquiredRecords.length > 0);
-        const records = acquired.flatMap(({ key, records, acquiredRecords }) =>
-          acquiredRecords.flatMap(({ firstOffset: offset, lastOffset }) =>
-            recordsIn({ ...key, offset, endOffset: lastOffset + 1 }, { records, abortedTransactions: null }).toArray()
+        if (acquired.length === 0) return parts;
+        hasAcquired = true;
+        const records = acquired.values().flatMap(({ key, records, acquiredRecords }) =>
+          acquiredRecords.values().flatMap(({ firstOffset: offset, lastOffset }) =>
+            recordsIn({ ...key, offset, endOffset: lastOffset + 1 }, { records, abortedTransactions: null })
           )
         );
-        hasAcquired ||= acquired.length > 0;
-        if (acquired.length > 0) await this.#accept(nodeId, await sink.take(records) ? acquired : []);
+        const startMs = performance.now();
+        const isTaken = await sink.take(records);
+        const isQuick = performance.now() - startMs < QUICK_MS;
+        this.#maxRecords = isQuick ? Math.min(2 * this.#maxRecords, RECORDS.most) : RECORDS.least;
+        await this.#accept(nodeId, isTaken ? acquired : []);
         return parts;
       }));
     return hasAcquired;

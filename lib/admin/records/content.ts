@@ -17,7 +17,7 @@ export class Content {
   #text: string | undefined;
   #json: { value: unknown } | null | undefined;
 
-  /** @param problem why data that names a schema could not be decoded */
+  /** @param problem why data that is too large, or names a schema, could not be decoded */
   constructor(bytes: Uint8Array, readonly decoded: Decoded | null = null, readonly problem?: string) {
     this.bytes = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
   }
@@ -55,8 +55,9 @@ export interface DecodedRecord extends Pick<ReadRecord, "partition" | "offset"> 
 
 async function contentOf(record: ReadRecord, part: RecordPart, decoder: RecordDecoder): Promise<Content> {
   const bytes = record[part]!;
+  if (bytes.length > MAX_PARSED_BYTES) return new Content(bytes, null, "data of more than 4 MiB is not decoded");
   try {
-    return new Content(bytes, bytes.length <= MAX_PARSED_BYTES ? await decoder.decode(record, part) : null);
+    return new Content(bytes, await decoder.decode(record, part));
   } catch (error) {
     return new Content(bytes, null, errorText(error, { forPeople: true }).slice(0, MAX_PROBLEM_LENGTH));
   }

@@ -16,8 +16,13 @@ const ENTRY_LENGTH = 1024;
 const MAX_FAILURES = 20;
 const FAILURE_MS = 10_000;
 
+interface KnownSchema {
+  readonly type: SchemaType;
+  readonly schema: ParsedSchema;
+}
+
 const cache = {
-  byDecoder: new WeakMap<RecordDecoder, Map<string, { type: SchemaType; schema: ParsedSchema }>>(),
+  byDecoder: new WeakMap<RecordDecoder, Map<string, KnownSchema>>(),
   length: 0,
 };
 
@@ -34,22 +39,38 @@ export class RecordDecoder {
 
   constructor(private readonly registry: RegistryClient, private readonly clock: Clock) {}
 
-  /** Returns null at once if the data names no schema. Rejects if the data cannot be decoded. */
-  decode(record: ReadRecord, part: RecordPart): Promise<Decoded> | null {
-    const bytes = record[part];
+  /**
+   * Returns null if the data names no schema. Returns a promise if the schema has to be looked up, and one that rejects
+   * if the data cannot be decoded.
+   */
+  decode(record: ReadRecord, part: RecordPart): Decoded | Promise<Decoded> | null {
+    const bytes = part === "key" ? record.key : record.value;
+    if (bytes === null) return null;
     const header = record.headers.findLast(({ key }) => key === schemaHeaderOf(part))?.value;
-    const named = bytes && splitSchemaId(header ?? bytes);
+    const named = splitSchemaId(header ?? bytes);
     if (!named?.id) return null;
-    const data = header ? concatenate([named.rest, bytes!]) : named.rest;
-    return this.#schemaOf(named.id, `${record.topic}-${part}`)
-      .then(({ type, schema }) => ({ type, json: schema.decode(data), typedJson: () => schema.decode(data, "typed") }))
-      .catch((cause) => Promise.reject(new Error(`cannot decode with schema ${named.id}`, { cause })));
+    return this.#decodeWith(
+      named.id,
+      `${record.topic}-${part}`,
+      header ? concatenate([named.rest, bytes]) : named.rest,
+    );
   }
 
-  async #schemaOf(id: SchemaId, subject: string) {
+  #decodeWith(id: SchemaId, subject: string, data: Uint8Array): Decoded | Promise<Decoded> {
+    const failure = (cause: unknown) => Promise.reject(new Error(`cannot decode with schema ${id}`, { cause }));
+    const decoded = ({ type, schema }: KnownSchema) => (
+      { type, json: schema.decode(data), typedJson: () => schema.decode(data, "typed") }
+    );
     const key = `${id} ${subject}`;
     const known = cache.byDecoder.get(this)?.get(key);
-    if (known) return known;
+    try {
+      return known ? decoded(known) : this.#lookUp(key, id, subject).then(decoded).catch(failure);
+    } catch (cause) {
+      return failure(cause);
+    }
+  }
+
+  async #lookUp(key: string, id: SchemaId, subject: string): Promise<KnownSchema> {
     for (const [failed, { atMs }] of this.#failures) {
       if (this.clock.monotonicMs() - atMs > FAILURE_MS) this.#failures.delete(failed);
     }

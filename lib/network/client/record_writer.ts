@@ -9,6 +9,7 @@ import type { TopicPartition } from "../../base/topic_partition.ts";
 import { initProducerIdRequest, initProducerIdResponse } from "../../protocol/messages/init_producer_id.ts";
 import { produceRequest, produceResponse } from "../../protocol/messages/produce.ts";
 import { Compression, incrementSequence, recordsCount } from "../../protocol/records/batch.ts";
+import { ByteSink } from "../../protocol/records/byte_sink.ts";
 import { type RecordInput, RecordsWriter, wrapInBatch } from "../../protocol/records/record.ts";
 import { keysOf, type Leaders } from "./leaders.ts";
 import { partitionOfKey } from "./partitioner.ts";
@@ -16,7 +17,7 @@ import { partitionOfKey } from "./partitioner.ts";
 /** A record to write. The timestamp defaults to now. */
 export interface NewRecord extends Omit<RecordInput, "offsetDelta"> {
   /** By default, the key decides. Records without a key go to one random partition for each `write`. */
-  readonly partition?: number | undefined;
+  partition?: number | undefined;
 }
 
 /** Where a record was stored. */
@@ -47,7 +48,8 @@ export class RecordWriter {
   acknowledged = 0;
   #producer: Producer | null = null;
   /** A batch is closed at this size, before compression. Shrinks if the topic refuses such batches. */
-  #batchBytes = 512 * 1024;
+  #batchBytes = 640 * 1024;
+  readonly #sink = new ByteSink();
 
   constructor(
     private readonly leaders: Leaders,
@@ -61,17 +63,18 @@ export class RecordWriter {
     const { topic } = this;
     const partitions = await this.leaders.partitionsOf(topic);
     const keyless = Math.floor(this.random.next() * partitions.length);
-    const queues = Map.groupBy(records.keys(), (at) => {
-      const { partition, key = null } = records[at];
-      return partition ?? (key === null ? keyless : partitionOfKey(key, partitions.length));
-    });
+    const queues = new Map<number, number[]>();
+    for (let at = 0; at < records.length; at++) {
+      const { key = null, partition = key === null ? keyless : partitionOfKey(key, partitions.length) } = records[at];
+      if (queues.get(partition)?.push(at) === undefined) queues.set(partition, [at]);
+    }
     const written = new Array<RecordMetadata>(records.length);
     while (queues.size > 0) {
       const producer = this.#producer ?? await this.#register({ topic, partition: [...queues.keys()][0] });
       // After a failure the sequence numbers are unknown, and the next write needs a new producer id.
       this.#producer = null;
       const batches = Array.from(queues, ([partition, queue]) => (
-        { topic, partition, queue, bytes: this.#encode(producer, partition, queue.values().map((at) => records[at])) }
+        { topic, partition, queue, bytes: this.#encode(producer, partition, records, queue) }
       ));
       await this.#send(batches, ({ partition, queue, bytes }, offset) => {
         const count = recordsCount(bytes);
@@ -99,13 +102,18 @@ export class RecordWriter {
     return producer!;
   }
 
-  /** Builds one batch from the first of `records`. */
-  #encode({ sequences, ...identity }: Producer, partition: number, records: Iterable<NewRecord>): Uint8Array {
+  /** Builds one batch from the first records of a queue. */
+  #encode(
+    { sequences, ...identity }: Producer,
+    partition: number,
+    records: readonly NewRecord[],
+    queue: readonly number[],
+  ): Uint8Array {
     const nowMs = this.leaders.clock.wallMs();
-    const writer = new RecordsWriter();
-    for (const record of records) {
-      writer.add(record, record.timestamp ?? nowMs);
-      if (writer.written().length >= this.#batchBytes) break;
+    const writer = new RecordsWriter(null, this.#sink);
+    for (const at of queue) {
+      writer.add(records[at], records[at].timestamp ?? nowMs);
+      if (writer.length >= this.#batchBytes) break;
     }
     return wrapInBatch(writer, { ...identity, compression: this.compression, baseSequence: sequences[partition] ?? 0 });
   }

@@ -31,6 +31,7 @@ import {
   writeInt32,
   writeInt64,
 } from "./batch.ts";
+import { ByteSink } from "./byte_sink.ts";
 import { compress, decompress, MAX_UNPACKED_BYTES } from "./compression.ts";
 import { RecordsFault } from "./fault.ts";
 import type { ScratchBuffer } from "./scratch_buffer.ts";
@@ -370,11 +371,16 @@ export class RecordsWriter {
   lastOffsetDelta = 0;
   /** Largest record timestamp, in ms. */
   maxTimestamp: Int64 = NO_TIMESTAMP;
-  #bytes = new Uint8Array(256);
-  #length = 0;
+  readonly #sink: ByteSink;
 
-  /** @param baseTimestamp ms; the first record's when absent */
-  constructor(public baseTimestamp: Int64 | null = null) {}
+  /**
+   * @param baseTimestamp ms; the first record's when absent
+   * @param sink memory to reuse, which is cleared
+   */
+  constructor(public baseTimestamp: Int64 | null = null, sink = new ByteSink()) {
+    this.#sink = sink;
+    sink.clear();
+  }
 
   /** Adds a record with `timestamp` (ms). `record.timestamp` is ignored. */
   add(record: RecordInput, timestamp: Int64): void {
@@ -386,8 +392,8 @@ export class RecordsWriter {
     let body = 1 + varlongSize(timestampDelta) + varintSize(offsetDelta) + fieldSize(key) + fieldSize(value) +
       varintSize(headers.length);
     for (const header of headers) body += fieldSize(header.key) + fieldSize(header.value);
-    const bytes = this.#withRoom(varintSize(body) + body);
-    let at = writeVarint(bytes, this.#length, body);
+    const bytes = this.#sink.withRoom(varintSize(body) + body);
+    let at = writeVarint(bytes, this.#sink.length, body);
     bytes[at++] = 0; // the attributes of a record are unused
     at = writeVarlong(bytes, at, timestampDelta);
     at = writeVarint(bytes, at, offsetDelta);
@@ -398,25 +404,20 @@ export class RecordsWriter {
       at = writeField(bytes, at, header.key);
       at = writeField(bytes, at, header.value);
     }
-    this.#length = at;
+    this.#sink.length = at;
     this.count++;
     this.lastOffsetDelta = offsetDelta;
     if (timestamp > this.maxTimestamp) this.maxTimestamp = timestamp;
   }
 
-  /** Returns the encoded records. Valid until the next {@link add}. */
-  written(): Uint8Array {
-    return this.#bytes.subarray(0, this.#length);
+  /** The size of the encoded records. */
+  get length(): number {
+    return this.#sink.length;
   }
 
-  #withRoom(more: number): Uint8Array {
-    const needed = this.#length + more;
-    if (needed > this.#bytes.length) {
-      const grown = new Uint8Array(Math.max(needed, 2 * this.#bytes.length));
-      grown.set(this.written());
-      this.#bytes = grown;
-    }
-    return this.#bytes;
+  /** Returns the encoded records. Valid until the next {@link add}. */
+  written(): Uint8Array {
+    return this.#sink.written();
   }
 }
 

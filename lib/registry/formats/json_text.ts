@@ -11,19 +11,76 @@ const sourceJson = JSON as unknown as {
   isRawJSON(value: unknown): value is { rawJSON: string };
 };
 
-const STRING_COMMENT_OR_BRACKET = /"[^"\\]*(?:\\.[^"\\]*)*"?|\/\/.*|\/\*[^]*?(?:\*\/|$)|[[\]{}]/g;
+const STRING_OR_COMMENT = /"[^"\\]*(?:\\.[^"\\]*)*"?|\/\/.*|\/\*[^]*?(?:\*\/|$)/g;
+const NUMBER = /[\d.eE+-]+/y;
+/** Numbers that are sure to be printed as they are spelled: a double keeps 15 digits. */
+const PLAIN_NUMBER = /^(?=.{1,15}$)-?[1-9]\d*(?:\.\d*[1-9])?$/;
+const [QUOTE, BACKSLASH, COLON, SLASH, MINUS, OPENING_BRACKET, CLOSING_BRACKET, OPENING_BRACE, CLOSING_BRACE] = Array
+  .from('"\\:/-[]{}', (char) => char.charCodeAt(0));
+
+/** What one pass over a text tells, before it is parsed. */
+interface Outline {
+  /** The text without comments. */
+  readonly bare: string;
+  /** The number of members in all objects. */
+  readonly members: number;
+  /** Whether some number is not spelled as JavaScript prints it. */
+  readonly hasSpellings: boolean;
+}
 
 /** Read the result's numbers with {@link numberText}. `JSON.stringify` prints them as they were. @throws {SchemaError} */
 export function parseJson(text: string): unknown {
+  return parseOutlined(outlineOf(text));
+}
+
+/** Like {@link parseJson}, for a record's data. @throws {SchemaError} also if a part of the text would be lost */
+export function parseData(text: string): unknown {
+  const outline = outlineOf(text);
+  const value = parseOutlined(outline);
+  if (countMembers(value) < outline.members) throw new SchemaError("an object has the same key twice");
+  return value;
+}
+
+/** @throws {SchemaLimitError} */
+function outlineOf(text: string, mayHaveComments = true): Outline {
   let depth = 0;
-  const bare = text.replace(STRING_COMMENT_OR_BRACKET, (token) => {
-    if (token === "]" || token === "}") depth--;
-    if (token === "[" || token === "{") depth++;
-    if (depth > MAX_DEPTH) throw new SchemaLimitError(`nested more than ${MAX_DEPTH} levels deep`);
-    return token.startsWith("/") ? " " : token;
-  });
+  let members = 0;
+  let hasSpellings = false;
+  for (let at = 0; at < text.length; at++) {
+    const code = text.charCodeAt(at);
+    if (code === QUOTE) at = endOfString(text, at);
+    else if (code === COLON) members++;
+    else if (code === CLOSING_BRACKET || code === CLOSING_BRACE) depth--;
+    else if (code === OPENING_BRACKET || code === OPENING_BRACE) {
+      if (++depth > MAX_DEPTH) throw new SchemaLimitError(`nested more than ${MAX_DEPTH} levels deep`);
+    } else if (code === SLASH && mayHaveComments) {
+      return outlineOf(text.replace(STRING_OR_COMMENT, (token) => token.startsWith("/") ? " " : token), false);
+    } else if (code === MINUS || isDigit(code)) {
+      NUMBER.lastIndex = at;
+      NUMBER.test(text);
+      const number = text.slice(at, NUMBER.lastIndex);
+      hasSpellings ||= !PLAIN_NUMBER.test(number) && `${Number(number)}` !== number;
+      at += number.length - 1;
+    }
+  }
+  return { bare: text, members, hasSpellings };
+}
+
+/** Returns the position of the quote that ends the string at `start`, or the end of the text. */
+function endOfString(text: string, start: number): number {
+  let at = start + 1;
+  for (let code; at < text.length && (code = text.charCodeAt(at)) !== QUOTE;) at += code === BACKSLASH ? 2 : 1;
+  return at;
+}
+
+function isDigit(code: number): boolean {
+  return code >= 0x30 && code <= 0x39;
+}
+
+function parseOutlined({ bare, hasSpellings }: Outline): unknown {
   try {
-    return sourceJson.parse(
+    // A reviver makes parsing several times slower.
+    return !hasSpellings ? JSON.parse(bare) : sourceJson.parse(
       bare,
       (_, value, { source }) => typeof value === "number" && `${value}` !== source ? sourceJson.rawJSON(source) : value,
     );
@@ -32,15 +89,15 @@ export function parseJson(text: string): unknown {
   }
 }
 
-/** Like {@link parseJson}, for a record's data. @throws {SchemaError} also if a part of the text would be lost */
-export function parseData(text: string): unknown {
-  const stringsIn = (json: string) => json.match(STRING_COMMENT_OR_BRACKET)?.filter((one) => one[0] === '"') ?? [];
-  const value = parseJson(text);
-  const kept = stringsIn(JSON.stringify(value));
-  if (kept.length < stringsIn(text).length) throw new SchemaError("an object has the same key twice");
-  const broken = kept.find((one) => one.includes("\\ud") && !JSON.parse(one).isWellFormed());
-  if (broken) throw new SchemaError(`${broken.slice(0, 80)} has half of a surrogate pair, which UTF-8 cannot hold`);
-  return value;
+/** Counts the members of all objects in a value. @throws {SchemaError} at a string that UTF-8 cannot hold */
+function countMembers(value: unknown): number {
+  if (typeof value === "string" && !value.isWellFormed()) {
+    throw new SchemaError(`${excerpt(value)} has half of a surrogate pair, which UTF-8 cannot hold`);
+  }
+  let count = 0;
+  if (Array.isArray(value)) { for (const item of value) count += countMembers(item); }
+  else if (isObject(value)) { for (const key in value) count += 1 + countMembers(key) + countMembers(value[key]); }
+  return count;
 }
 
 /** Returns a text that is equal for equal values, whatever the order of their keys and the spelling of their numbers. */

@@ -300,3 +300,32 @@ Deno.test("Schemas whose constants, patterns or Protobuf options exceed the size
   await assert.rejects(async () => (await withOption("n: 0 ".repeat(16_400))).print("plain"), /32768 bytes/);
   await assert.rejects(withOption("f0 {} ".repeat(1050)), /fields in an option/);
 });
+
+Deno.test("Avro takes dates and timestamps as ISO text, unless it would have to round or to guess a zone", async () => {
+  const cases: [string, string, string | null][] = [
+    ["date", "1970-01-03", "2"],
+    ["date", "1969-12-31", "-1"],
+    ["date", "2026-02-30", null],
+    ["date", "2026-01-31T00:00Z", null],
+    ["timestamp-millis", "2026-01-31T13:00:00.250000+01:00", "1769860800250"],
+    ["timestamp-millis", "1969-12-31 23:59:59.5Z", "-500"],
+    ["timestamp-millis", "2026-01-31T12:00:00.0001Z", null],
+    ["timestamp-millis", "2026-01-31T12:00:00", null],
+    ["timestamp-micros", "2026-01-31 12:00:00.000001+00", "1769860800000001"],
+    ["timestamp-nanos", "2026-01-31T12:00:00.000000001Z", "1769860800000000001"],
+    ["timestamp-nanos", "2300-01-01T00:00Z", null],
+    ["local-timestamp-millis", "2026-01-31T12:00", "1769860800000"],
+    ["local-timestamp-millis", "2026-01-31T12:00Z", null],
+  ];
+  for (const [logicalType, text, units] of cases) {
+    const schema = await parsed("AVRO", ["null", { type: logicalType === "date" ? "int" : "long", logicalType }]);
+    const stored = () => schema.decode(schema.encode(`"${text}"`));
+    if (units === null) assert.throws(stored, /expected (int|long) or a (date|time) .*such as/, text);
+    else assert.equal(stored(), units, text);
+  }
+  const date = { type: "int", logicalType: "date" };
+  const either = await parsed("AVRO", [date, "string"]);
+  assert.equal(either.decode(either.encode('"2026-01-31"')), '"2026-01-31"');
+  const withDefault = { type: "record", name: "R", fields: [{ name: "day", type: date, default: "2026-01-31" }] };
+  await assert.rejects(parsed("AVRO", withDefault), /expected int, found/);
+});

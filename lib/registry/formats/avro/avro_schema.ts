@@ -39,7 +39,7 @@ export class AvroSchema implements ParsedSchema {
       if (record.kind !== "record" || this.#imported.has(fullName)) continue;
       for (const { name, type, json: { default: value } } of record.fields) {
         if (value !== undefined) {
-          encoder.add(type, { value, isDefault: true, path: `the default of ${fullName}.${name}` });
+          encoder.encode(type, { value, isDefault: true, path: `the default of ${fullName}.${name}` });
         }
       }
     }
@@ -57,7 +57,7 @@ export class AvroSchema implements ParsedSchema {
 
   encode(json: string): Uint8Array {
     const datum = { value: parseData(json), isDefault: false, path: nameOf(this.#root) };
-    const bytes = new AvroEncoder().add(this.#root, datum).bytes();
+    const bytes = new AvroEncoder().encode(this.#root, datum);
     // The last byte of a length is the first below 0x80.
     return this.#root.kind === "bytes" ? bytes.subarray(bytes.findIndex((byte) => byte < 0x80) + 1) : bytes;
   }

@@ -1,14 +1,24 @@
 /** JSON to Avro's binary encoding: the reverse of `decoder.ts`. A union's value may always name its branch. */
 
 import { Buffer } from "node:buffer";
-import { excerpt, isObject, numberText } from "../json_text.ts";
+import type { Int64 } from "../../../base/int64.ts";
+import { ByteSink } from "../../../protocol/records/byte_sink.ts";
+import { varlongSize, writeVarlong } from "../../../protocol/records/varint.ts";
+import { excerpt, isObject, type JsonObject, numberText } from "../json_text.ts";
 import { isExactAs } from "../numbers.ts";
 import { SchemaError, workLimit } from "../parsed_schema.ts";
 import { isAmbiguous, scaleOf } from "./decoder.ts";
-import { type AvroType, nameOf } from "./types.ts";
+import { timeFormOf, unitsOfTime } from "./times.ts";
+import { type AvroField, type AvroType, nameOf } from "./types.ts";
 
 const UUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i;
 const UNITS_PER_DAY = new Map<unknown, number>([["time-millis", 864e5], ["time-micros", 864e8]]);
+const MAX_VARLONG_BYTES = 10;
+
+/** Encoding never pauses, so one buffer serves all encoders. */
+const out = new ByteSink();
+const real = new DataView(new ArrayBuffer(8));
+const realBytes = { float: new Uint8Array(real.buffer, 0, 4), double: new Uint8Array(real.buffer) };
 
 /** A value from `parseJson`, and where it is. In a field's default, bytes are Latin-1 and no branch is named. */
 interface Datum {
@@ -17,120 +27,179 @@ interface Datum {
   readonly isDefault: boolean;
 }
 
-/** Returns the text of a mismatch, which is built only if no other branch of a union fits. */
+/** Returns what follows a value's path in the text of a mismatch. That is built only if no other branch of a union fits. */
 type Mismatch = () => string;
 
 /** Encodes values, within one limit of work. */
 export class AvroEncoder {
   readonly #spend = workLimit("items");
-  /** Numbers and strings are converted at the end. */
-  readonly #pieces: (Uint8Array | bigint | string)[] = [];
 
-  /** @param checksOnly whether {@link bytes} is not needed. As in Java, any text then passes as bytes or a symbol. */
+  /** @param checksOnly whether the bytes are not needed. As in Java, any text then passes as bytes or a symbol. */
   constructor(private readonly checksOnly = false) {}
 
-  /** Appends a value. @throws {SchemaError} that names the field which does not fit */
-  add(type: AvroType, datum: Datum): this {
-    const mismatch = this.#write(type, datum);
-    if (mismatch) throw new SchemaError(mismatch());
-    return this;
-  }
-
-  bytes(): Uint8Array {
-    return Buffer.concat(this.#pieces.flatMap((piece) => {
-      if (typeof piece === "string") return [zigzag(BigInt(Buffer.byteLength(piece))), Buffer.from(piece)];
-      return [typeof piece === "bigint" ? zigzag(piece) : piece];
-    }));
-  }
-
-  #write(type: AvroType, datum: Datum): Mismatch | undefined {
-    this.#spend();
-    const { value, path, isDefault } = datum;
-    if (type.kind === "union") return this.#union(type.branches, datum);
-    if (type.kind === "record" && isObject(value)) {
-      const unknown = new Set(isDefault ? [] : Object.keys(value));
-      for (const { name, type: fieldType, json } of type.fields) {
-        unknown.delete(name);
-        const own = Object.hasOwn(value, name)
-          ? { value: value[name], isDefault }
-          : { value: json.default, isDefault: true };
-        const mismatch = this.#write(fieldType, { ...own, path: `${path}.${name}` });
-        if (mismatch) return mismatch;
-      }
-      return unknown.size === 0 ? undefined : () => `${path}.${[...unknown][0]}: the schema has no such field`;
+  /** @throws {SchemaError} that names the field which does not fit */
+  encode(type: AvroType, { value, path, isDefault }: Datum): Uint8Array {
+    try {
+      const mismatch = this.#write(type, value, isDefault);
+      if (mismatch) throw new SchemaError(path + mismatch());
+      return out.take();
+    } finally {
+      out.clear();
     }
-    if ("element" in type && (type.kind === "map" ? isObject(value) : Array.isArray(value))) {
-      const entries = Object.entries(value as object);
-      if (entries.length > 0) this.#pieces.push(BigInt(entries.length));
+  }
+
+  #write(type: AvroType, value: unknown, isDefault: boolean): Mismatch | undefined {
+    this.#spend();
+    if (type.kind === "union") return this.#union(type.branches, value, isDefault);
+    if (type.kind === "record" && isObject(value)) return this.#record(type.fields, value, isDefault);
+    if ((type.kind === "map" && isObject(value)) || (type.kind === "array" && Array.isArray(value))) {
+      const entries = Object.entries(value);
+      if (entries.length > 0) addLong(entries.length);
       for (const [key, item] of entries) {
-        if (type.kind === "map") this.#pieces.push(key);
-        const mismatch = this.#write(type.element, { value: item, isDefault, path: `${path}[${key}]` });
-        if (mismatch) return mismatch;
+        if (type.kind === "map") addString(key);
+        const mismatch = this.#write(type.element, item, isDefault);
+        if (mismatch) return within(`[${key}]`, mismatch);
       }
-      return void this.#pieces.push(0n);
+      return void addLong(0);
     }
     if (this.checksOnly && typeof value === "string" && ["bytes", "fixed", "enum"].includes(type.kind)) return;
-    const pieces = scalarPieces(type, datum);
-    if (!pieces) return () => `${path}: expected ${nameOf(type)}, found ${excerpt(value)}`;
+    if (!addScalar(type, value, isDefault)) return unexpected(type, value, isDefault);
     // Java does not hold defaults to these rules.
     const flaw = isDefault ? null : flawOf(type, value);
-    return flaw ? () => `${path}: ${excerpt(value)} ${flaw}` : void this.#pieces.push(...pieces);
+    return flaw ? () => `: ${excerpt(value)} ${flaw}` : undefined;
   }
 
-  #union(branches: readonly AvroType[], datum: Datum): Mismatch | undefined {
-    const entries = isObject(datum.value) && !datum.isDefault ? Object.entries(datum.value) : [];
-    const bare = branches.map((branch, index) => ({ branch, index, value: datum.value }));
-    const named = bare.filter(({ branch }) => entries.length === 1 && entries[0][0] === nameOf(branch))
-      .map((one) => ({ ...one, value: entries[0][1] }));
-    const start = this.#pieces.length;
-    let closest: Mismatch | undefined;
-    for (const { branch, index, value } of isAmbiguous(branches) ? [...named, ...bare] : [...bare, ...named]) {
-      this.#pieces.push(BigInt(index));
-      const mismatch = this.#write(branch, { ...datum, value });
-      if (!mismatch) return;
-      if (branch.kind !== "null") closest ??= mismatch;
-      this.#pieces.length = start;
+  #record(fields: readonly AvroField[], value: JsonObject, isDefault: boolean): Mismatch | undefined {
+    let given = 0;
+    for (const { name, type, json } of fields) {
+      const isGiven = Object.hasOwn(value, name);
+      if (isGiven) given++;
+      const mismatch = isGiven ? this.#write(type, value[name], isDefault) : this.#write(type, json.default, true);
+      if (mismatch) return within(`.${name}`, mismatch);
     }
-    return closest ?? (() => `${datum.path}: no branch of the union fits ${excerpt(datum.value)}`);
+    if (isDefault || Object.keys(value).length === given) return;
+    return () => {
+      const known = new Set(fields.map(({ name }) => name));
+      return `.${Object.keys(value).find((key) => !known.has(key))}: the schema has no such field`;
+    };
+  }
+
+  #union(branches: readonly AvroType[], given: unknown, isDefault: boolean): Mismatch | undefined {
+    const start = out.length;
+    let closest: Mismatch | undefined;
+    for (const { index, value } of candidatesOf(branches, given, isDefault)) {
+      addLong(index);
+      const mismatch = this.#write(branches[index], value, isDefault);
+      if (!mismatch) return;
+      if (branches[index].kind !== "null") closest ??= mismatch;
+      out.length = start;
+    }
+    return closest ?? (() => `: no branch of the union fits ${excerpt(given)}`);
   }
 }
 
-/** Returns false if the value does not fit. */
-function scalarPieces(type: AvroType, datum: Datum): (Uint8Array | bigint | string)[] | false {
-  const { value } = datum;
-  const number = numberText(value);
+/** Returns the branches that a value may be meant for, the likeliest first, each with what it would hold. */
+function candidatesOf(branches: readonly AvroType[], value: unknown, isDefault: boolean) {
+  const bare = branches.map((_, index) => ({ index, value }));
+  // Text is a time only if no branch takes it as it is.
+  const isTime = ({ index }: { index: number }) => Number(timeFormOf(branches[index]) !== null);
+  if (typeof value === "string" && bare.some(isTime)) return bare.sort((a, b) => isTime(a) - isTime(b));
+  const entries = isObject(value) && !isDefault ? Object.entries(value) : [];
+  if (entries.length !== 1) return bare;
+  const named = bare.filter(({ index }) => entries[0][0] === nameOf(branches[index]))
+    .map(({ index }) => ({ index, value: entries[0][1] }));
+  return isAmbiguous(branches) ? [...named, ...bare] : [...bare, ...named];
+}
+
+function within(step: string, mismatch: Mismatch): Mismatch {
+  return () => step + mismatch();
+}
+
+function unexpected(type: AvroType, value: unknown, isDefault: boolean): Mismatch {
+  return () => {
+    const timeForm = isDefault ? null : timeFormOf(type);
+    return `: expected ${nameOf(type)}${timeForm ? ` or ${timeForm}` : ""}, found ${excerpt(value)}`;
+  };
+}
+
+/** Appends a value that has no parts. Returns false if it does not fit. */
+function addScalar(type: AvroType, value: unknown, isDefault: boolean): boolean {
   switch (type.kind) {
     case "null":
-      return value === null && [];
+      return value === null;
     case "boolean":
-      return typeof value === "boolean" && [Uint8Array.of(Number(value))];
+      if (typeof value !== "boolean") return false;
+      out.addByte(Number(value));
+      return true;
     case "int":
-    case "long":
-      return /^-?\d{1,19}$/.test(number) && fits(BigInt(number), type.kind === "int" ? 4 : 8) && [BigInt(number)];
+    case "long": {
+      const integer = typeof value === "string" && !isDefault ? unitsOfTime(type, value) : integerOf(value);
+      const limit = type.kind === "int" ? 2 ** 31 : 2 ** 63;
+      if (integer === null || integer < -limit || integer >= limit) return false;
+      addLong(integer);
+      return true;
+    }
     case "float":
     case "double": {
-      const text = typeof value === "string" ? value.trim() : number;
-      const isNumber = text === "NaN" || (text !== "" && !Number.isNaN(Number(text)));
-      return isNumber &&
-        [new Uint8Array((type.kind === "float" ? Float32Array : Float64Array).of(Number(text)).buffer)];
+      const text = typeof value === "string" ? value.trim() : numberText(value);
+      if (text === "" || (text !== "NaN" && Number.isNaN(Number(text)))) return false;
+      if (type.kind === "float") real.setFloat32(0, Number(text), true);
+      else real.setFloat64(0, Number(text), true);
+      out.add(realBytes[type.kind]);
+      return true;
     }
     case "string":
-      return typeof value === "string" && [value];
-    case "enum":
-      return typeof value === "string" && type.symbols.includes(value) && [BigInt(type.symbols.indexOf(value))];
+      if (typeof value !== "string") return false;
+      addString(value);
+      return true;
+    case "enum": {
+      const index = type.symbols.indexOf(value as string);
+      if (index < 0) return false;
+      addLong(index);
+      return true;
+    }
     case "bytes":
     case "fixed": {
-      const bytes = bytesOf(type, datum);
-      return bytes && (type.kind === "fixed" ? bytes.length === type.size && [bytes] : [BigInt(bytes.length), bytes]);
+      const bytes = bytesOf(type, value, isDefault);
+      if (!bytes || (type.kind === "fixed" && bytes.length !== type.size)) return false;
+      if (type.kind === "bytes") addLong(bytes.length);
+      out.add(bytes);
+      return true;
     }
     default:
       return false;
   }
 }
 
+/** Returns null unless a value is written as an integer. */
+function integerOf(value: unknown): Int64 | null {
+  if (Number.isSafeInteger(value)) return value as number;
+  const text = numberText(value);
+  return /^-?\d{1,19}$/.test(text) ? BigInt(text) : null;
+}
+
+function addLong(value: Int64): void {
+  out.length = writeVarlong(out.withRoom(MAX_VARLONG_BYTES), out.length, value);
+}
+
+function addString(text: string): void {
+  // The length comes first. It is taken to be that of ASCII, and the text is written again if that was wrong.
+  const start = out.length;
+  addLong(text.length);
+  out.addText(text);
+  const size = out.length - start - varlongSize(text.length);
+  if (size === text.length) return;
+  out.length = start;
+  addLong(size);
+  out.addText(text);
+}
+
 /** Returns why readers would get another value than this one, which fits the encoding of its type. Otherwise null. */
 function flawOf(type: AvroType, value: unknown): string | null {
   const { kind, json: { logicalType, precision } } = type;
+  // `parseJson` keeps a number as a double only if that has all its digits.
+  const isExact = kind === "double" ? typeof value === "number" : kind !== "float" && logicalType === undefined;
+  if (isExact) return null;
   const text = typeof value === "string" ? value : numberText(value);
   const scale = scaleOf(type);
   if (kind === "float" || kind === "double") return isExactAs(kind, text) ? null : `would change as a ${kind}`;
@@ -143,7 +212,7 @@ function flawOf(type: AvroType, value: unknown): string | null {
   return unitsPerDay && (Number(text) < 0 || Number(text) >= unitsPerDay) ? "is not a time of day" : null;
 }
 
-function bytesOf(type: AvroType, { value, isDefault }: Datum): Uint8Array | false {
+function bytesOf(type: AvroType, value: unknown, isDefault: boolean): Uint8Array | false {
   if (isDefault) return typeof value === "string" && Buffer.from(value, "latin1");
   const scale = scaleOf(type);
   if (scale === null) {
@@ -161,11 +230,4 @@ function bytesOf(type: AvroType, { value, isDefault }: Datum): Uint8Array | fals
 
 function fits(value: bigint, bytes: number): boolean {
   return BigInt.asIntN(8 * bytes, value) === value;
-}
-
-function zigzag(value: bigint): Uint8Array {
-  const bytes: number[] = [];
-  let bits = value << 1n ^ value >> 63n;
-  for (; bits >= 0x80n; bits >>= 7n) bytes.push(Number(bits & 0x7fn) | 0x80);
-  return Uint8Array.of(...bytes, Number(bits));
 }
