@@ -3,6 +3,7 @@
 import { Command } from "@commander-js/extra-typings";
 import { backupBenchmark } from "./benchmarks/backup.ts";
 import { clientFailuresBenchmark } from "./benchmarks/client_failures.ts";
+import { commandsBenchmark } from "./benchmarks/commands.ts";
 import { compactionBenchmark } from "./benchmarks/compaction.ts";
 import { compareBenchmark } from "./benchmarks/compare.ts";
 import { fullPartitionsBenchmark } from "./benchmarks/full_partitions.ts";
@@ -39,6 +40,7 @@ const benchmarks = [
   standbyBenchmark,
   importBenchmark,
   schemasBenchmark,
+  commandsBenchmark,
 ];
 
 /** Without a name, or with an unknown one, it lists the benchmarks and fails. */

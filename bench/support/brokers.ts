@@ -278,7 +278,7 @@ export function freePort(): number {
 
 /** Runs `measure`, and removes its brokers afterwards or at Ctrl-C. */
 export async function withBrokers<Result>(
-  tools: Tools,
+  tools: Pick<Tools, "kafka">,
   measure: (brokers: Brokers) => Promise<Result>,
 ): Promise<Result> {
   const brokers = await Brokers.open(tools);
