@@ -45,7 +45,7 @@ securityTest("--secure enables TLS, SASL and ACLs, and users create writes a wor
       "orders",
     );
     for (const line of ["admin topics create other", "admin users list", "consume orders --group alice2"]) {
-      assert.match((await as(alice, line)).err, /authoriz.*kaas acls allow/is, line);
+      assert.match((await as(alice, line)).err, /kaas acls allow/, line);
     }
     assert.match((await as(admin, `admin users create bob --client-file ${alice}`)).err, /cannot create/);
     assert.ok(!await getsIn(RawClient.connectTls({ port, caCerts: [pki.read("data/__cluster/secure/ca.crt")] })));
@@ -146,7 +146,7 @@ securityTest("A secured compose file for Bitnami's image gives a secured broker"
   );
   const as = (U: string, P: string, line: string) =>
     run(["admin", ...line.split(" ")], { environment: { KAAS_CLIENT_CONFIG: file, U, P } });
-  assert.match((await as("app", "secret", "topics create t")).err, /authoriz/i);
+  assert.match((await as("app", "secret", "topics create t")).err, /needs the permission Create/);
   await as("root", PASSWORD, "topics create t");
   assert.match((await as("root", PASSWORD, "configs describe --topic t --all")).out, /\sretention.ms +-1/);
 });
