@@ -1,6 +1,6 @@
-/** `kaas health` and `kaas perf`. */
+/** `kaas health`, `kaas clients` and `kaas perf`. */
 
-import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
+import { Command, type CommandUnknownOpts, InvalidArgumentError } from "@commander-js/extra-typings";
 import { parseBytes } from "../../lib/base/units.ts";
 import { integerFrom, secondsFrom, withClusterOptions } from "../admin/cluster_options.ts";
 import type { CommandContext, SetExitCode } from "../command_context.ts";
@@ -20,6 +20,13 @@ Exit codes: 0 healthy; 1 degraded: clients are served, but something needs atten
 3 unavailable: some or all clients are not served.`,
     )
     .action(async (options) => endWith(await (await import("./health.ts")).checkHealth(context, options)));
+}
+
+export function clientsCommand(context: CommandContext): CommandUnknownOpts {
+  return withClusterOptions(new Command("clients").description("List the clients, the busiest first."))
+    .option("--topic <TOPIC>", "only the clients of this topic, and only its records")
+    .addHelpText("after", "\nRates cover the last few seconds. A client stays listed for a minute after it has gone.")
+    .action(async (options) => await (await import("./clients.ts")).showClients(context, options));
 }
 
 export function perfCommand(context: CommandContext) {

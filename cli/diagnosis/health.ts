@@ -61,7 +61,7 @@ function unreachable(error: unknown): Health {
   const verdict = "unavailable";
   return {
     verdict,
-    reasons: [{ verdict, check: "brokers", nodeId: null, text: error.message }],
+    reasons: [{ verdict, check: "brokers", nodeId: null, nodeIds: [], text: error.message }],
     brokers: [],
     warnings: [],
   };
@@ -86,10 +86,10 @@ function healthText({ verdict, reasons, brokers, warnings }: Health): string {
   }
   if (warnings.length > 0) {
     parts.push(table(
-      ["LAST", "#BROKER", "#TIMES", "WARNING"],
+      ["LAST", "BROKERS", "#TIMES", "WARNING"],
       warnings.slice(0, SHOWN_WARNINGS).map((
         one,
-      ) => [timeText(one.atMs), one.nodeId, one.count, `${one.message}  ${one.details}`]),
+      ) => [timeText(one.atMs), one.nodeIds.join(), one.count, `${one.message}  ${one.details}`]),
     ));
   }
   return parts.join("\n");

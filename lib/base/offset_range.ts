@@ -46,10 +46,11 @@ export function rangeOf({ baseOffset, endOffset }: { baseOffset: number; endOffs
 
 /** Describes ranges for people: `offsets 5 to 9, 20 and later, if any`. */
 export function offsetsText(ranges: readonly OffsetRange[]): string {
-  const texts = ranges.map(({ firstOffset, endOffset }) =>
-    endOffset === Infinity ? `${firstOffset} and later, if any` : `${firstOffset} to ${endOffset - 1}`
-  );
-  return `offsets ${texts.join(", ")}`;
+  const texts = ranges.map(({ firstOffset, endOffset }) => {
+    if (endOffset === Infinity) return `${firstOffset} and later, if any`;
+    return endOffset === firstOffset + 1 ? `${firstOffset}` : `${firstOffset} to ${endOffset - 1}`;
+  });
+  return `${/^\d+$/.test(texts.join()) ? "offset" : "offsets"} ${texts.join(", ")}`;
 }
 
 export function contains({ firstOffset, endOffset }: OffsetRange, offset: number): boolean {

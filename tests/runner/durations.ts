@@ -57,6 +57,7 @@ export const CI_FILES: Readonly<Record<string, number>> = {
   "tests/clients/protocol/oracle_test.ts": 238,
 
   // Each other feature, from end to end.
+  "tests/slow/metrics/bad_day_test.ts": 30,
   "tests/clients/backup/drill_test.ts": 109,
   "tests/clients/console/true_answers_test.ts": 45,
   "tests/slow/cli/both_ways_test.ts": 30,

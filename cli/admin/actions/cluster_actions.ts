@@ -1,18 +1,14 @@
 /** Implements `kaas cluster|brokers|partitions`. */
 
 import { type ClusterSummary, countBrokers, type PartitionRow } from "../../../lib/admin/operations/cluster_rows.ts";
-import {
-  describeHealth,
-  nullIfUnreachable,
-  partitionStates,
-  type ReportedPartition,
-} from "../../../lib/admin/operations/health.ts";
+import { describeHealth, partitionStates, type ReportedPartition } from "../../../lib/admin/operations/health.ts";
 import {
   servedBrokers,
   servedPartitions,
   servedPlacement,
   servedSummary,
 } from "../../../lib/admin/operations/served_cluster.ts";
+import { nullIfUnreachable } from "../../../lib/admin/operations/status.ts";
 import { readVolume, withStoredPlacement } from "../../../lib/admin/operations/volume.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";

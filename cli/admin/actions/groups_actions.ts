@@ -1,9 +1,10 @@
 /** Implements `kaas groups` except for `reset-offsets`. */
 
 import { planGroupDeletion } from "../../../lib/admin/operations/changes/groups.ts";
+import { measuredPositions, progressOf, totalLag } from "../../../lib/admin/operations/group_progress.ts";
 import { type GroupReport, groupReport } from "../../../lib/admin/operations/group_report.ts";
 import { groupTypes, isShareGroup, listGroups } from "../../../lib/admin/operations/groups.ts";
-import { redrive, type RedriveReport } from "../../../lib/admin/operations/queues/redrive.ts";
+import { type HoldCause, redrive, type RedriveReport } from "../../../lib/admin/operations/queues/redrive.ts";
 import { heldGroupOf } from "../../../lib/admin/operations/queues/redrive_progress.ts";
 import { deleteShareOffsets } from "../../../lib/admin/operations/queues/share_offsets.ts";
 import { shellWord } from "../../../lib/base/advice.ts";
@@ -22,6 +23,11 @@ import { perform } from "../perform.ts";
 import { topicsAndPartitions } from "../topic_arguments.ts";
 
 const SHOWN_RANGES = 20;
+const HOLD_CAUSES: Record<HoldCause, string> = {
+  gone: "the original is gone, or its transaction was aborted",
+  different: "another record has the original's offset, as after a restore",
+  foreign: "the original is not in a topic that the group reads and you may describe",
+};
 
 export async function list(
   context: CommandContext,
@@ -38,15 +44,22 @@ export async function list(
     const groups = (await listGroups(client)).filter((group) =>
       (type === undefined || group.type === type) && (states?.includes(group.state.toLowerCase()) ?? true)
     );
-    printResult(context, options, groups, (groups) =>
+    const positions = await measuredPositions(client, groups);
+    const measured = groups.map((group, at) => (
+      { ...group, ...totalLag(positions[at]), progress: progressOf(group.state, positions[at]) }
+    ));
+    printResult(context, options, measured, (groups) =>
       table(
-        ["GROUP", "TYPE", "PROTOCOL", "STATE", "#COORDINATOR"],
+        ["GROUP", "TYPE", "PROTOCOL", "STATE", "#COORDINATOR", "#LAG", "#SECONDS", "PROGRESS"],
         groups.map((group) => [
           group.groupId,
           group.type,
           group.protocolType || "-",
           group.state,
           group.coordinator,
+          group.lag,
+          group.lagSeconds?.toFixed(1) ?? null,
+          group.progress,
         ]),
       ));
   });
@@ -60,9 +73,12 @@ export async function describe(context: CommandContext, groupIds: string[], opti
   });
 }
 
-function reportText({ groupId, type, state, assignor, members, offsets, totalLag }: GroupReport): string {
+function reportText(report: GroupReport): string {
+  const { groupId, type, state, assignor, members, offsets, progress } = report;
   const head = printable(`${groupId}: ${type} group, ${state}${assignor === "" ? "" : `, assignor ${assignor}`}, `) +
-    `${counted(members.length, "member")}, lag ${totalLag}\n`;
+    `${counted(members.length, "member")}, lag ${report.totalLag}${
+      report.totalLag > 0 && progress ? `, ${progress}` : ""
+    }\n`;
   const memberTable = members.length === 0 ? "" : table(
     ["MEMBER", "INSTANCE", "CLIENT", "HOST", "PARTITIONS", ...type === "streams" ? ["TASKS", "STANDBY"] : []],
     members.map((member) => [
@@ -75,7 +91,15 @@ function reportText({ groupId, type, state, assignor, members, offsets, totalLag
     ]),
   );
   const offsetTable = offsets.length === 0 ? "" : table(
-    ["TOPIC", "#PARTITION", "#OFFSET", "#END", "#LAG", "#SECONDS", ...type === "share" ? BACKLOG_TITLES : ["MEMBER"]],
+    [
+      "TOPIC",
+      "#PARTITION",
+      "#OFFSET",
+      "#END",
+      "#LAG",
+      "#SECONDS",
+      ...type === "share" ? BACKLOG_TITLES : ["#STILL", "MEMBER"],
+    ],
     offsets.map((
       one,
     ) => [
@@ -85,7 +109,7 @@ function reportText({ groupId, type, state, assignor, members, offsets, totalLag
       one.logEndOffset,
       one.lag,
       one.lagSeconds?.toFixed(1) ?? null,
-      ...type === "share" ? backlogCells(one) : [one.memberId],
+      ...type === "share" ? backlogCells(one) : [one.stillSeconds?.toFixed(1) ?? null, one.memberId],
     ]),
   );
   return [head, memberTable, offsetTable].filter((part) => part !== "").join("\n");
@@ -184,10 +208,10 @@ export async function redriveDeadLetters(
     const letters = counted(report.sentCopies, "dead letter");
     context.terminal.err(`Warning: the original of ${letters} is gone, aborted or different. ${forgeryText(report)}\n`);
   }
-  if (report.skipped === 0) return;
-  throw new CommandFailure(
-    `${counted(report.skipped, "dead letter")} cannot be sent back: the original is gone, aborted or different, or ` +
-      "it is not in a topic that the group reads and you may describe",
+  failIfAny(
+    Object.entries(report.skippedFor).map(([cause, count]) =>
+      `${counted(count, "dead letter")} cannot be sent back: ${HOLD_CAUSES[cause as HoldCause]}`
+    ),
   );
 }
 

@@ -8,24 +8,29 @@ import {
 } from "../../../lib/admin/operations/changes/topics.ts";
 import { describeConfigs, ResourceType } from "../../../lib/admin/operations/configs.ts";
 import { existingTopics, partitionsOf } from "../../../lib/admin/operations/partitions.ts";
+import { type PartitionUsage, probePartitions, withOffsets } from "../../../lib/admin/operations/status.ts";
+import { type TopicUsage, topicUsage } from "../../../lib/admin/operations/topic_usage.ts";
 import { UsageError } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
-import { table } from "../../../lib/base/text_table.ts";
-import type { TopicMetadata } from "../../../lib/network/client/cluster_client.ts";
-import { EARLIEST, LATEST, offsetsAt } from "../../../lib/network/client/offsets.ts";
+import { sizeText, table } from "../../../lib/base/text_table.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { type ConnectedOptions, printResult, withCluster } from "../cluster_options.ts";
 import { perform } from "../perform.ts";
 import { changesOf, settingsOf } from "./configs_actions.ts";
 
-/** A partition's leader and offset range. The range includes offsets removed by compaction. */
-interface DescribedPartition {
-  readonly partition: number;
+/** A partition's leader, offset range and usage. The range includes offsets removed by compaction. */
+interface DescribedPartition extends Omit<PartitionUsage, "topic" | "lag" | "lagSeconds"> {
   readonly leader: number;
   readonly leaderEpoch: number;
   readonly replicas: readonly number[];
-  readonly logStartOffset: number | null;
-  readonly logEndOffset: number | null;
+}
+
+const USAGE_TITLES = ["#SIZE", "#IN/S", "#OUT/S"];
+
+function usageCells(
+  { bytes, bytesInPerSecond, bytesOutPerSecond }: Omit<TopicUsage, "topic" | "partitions">,
+): (string | null)[] {
+  return [bytes, bytesInPerSecond, bytesOutPerSecond].map((value) => value === null ? null : sizeText(value));
 }
 
 const ONE_COPY = `
@@ -38,38 +43,31 @@ export async function list(
   options: ConnectedOptions & { readonly internal?: true | undefined },
 ): Promise<void> {
   await withCluster(context, options, async (client) => {
-    const { topics } = await client.metadata(null);
-    const shown = topics
-      .filter(({ isInternal }) => options.internal === true || !isInternal)
-      .map(({ name, topicId, partitions, isInternal }) => ({
-        topic: name ?? "",
-        partitions: partitions.length,
-        topicId,
-        internal: isInternal,
-      }))
-      .sort((a, b) => a.topic < b.topic ? -1 : 1);
+    const topics = (await client.metadata(null)).topics.filter(({ isInternal }) => options.internal || !isInternal)
+      .sort((a, b) => a.name! < b.name! ? -1 : 1);
+    const shown = (await topicUsage(client, topics)).map(({ topic, partitions, ...usage }, at) => (
+      { topic, partitions: partitions.length, topicId: topics[at].topicId, internal: topics[at].isInternal, ...usage }
+    ));
     printResult(
       context,
       options,
       shown,
-      (topics) => table(["TOPIC", "#PARTITIONS", "ID"], topics.map((one) => [one.topic, one.partitions, one.topicId])),
+      (all) =>
+        table(
+          ["TOPIC", "#PARTITIONS", ...USAGE_TITLES],
+          all.map((one) => [one.topic, one.partitions, ...usageCells(one)]),
+        ),
     );
   });
 }
 
 export async function describe(context: CommandContext, names: string[], options: ConnectedOptions): Promise<void> {
   await withCluster(context, options, async (client) => {
-    const topics = await existingTopics(client, names);
-    const offsets = async (timestamp: number, topic: TopicMetadata) => {
-      const led = topic.partitions.filter(({ leaderId }) => leaderId >= 0).map(({ partitionIndex }) => partitionIndex);
-      const keys = partitionsOf([topic]).filter(({ partition }) => led.includes(partition));
-      const found = await offsetsAt(client.leaders(), keys, timestamp);
-      return new Map(keys.map(({ partition }, at) => [partition, found[at]]));
-    };
     const described = [];
-    for (const topic of topics) {
-      const starts = await offsets(EARLIEST, topic);
-      const ends = await offsets(LATEST, topic);
+    for (const topic of await existingTopics(client, names)) {
+      const led = topic.partitions.toSorted((a, b) => a.partitionIndex - b.partitionIndex);
+      const probed = await probePartitions(client, partitionsOf([topic]));
+      const usages = await withOffsets(client, probed, ({ partition }) => led[partition].leaderId >= 0);
       const [{ configs }] = await describeConfigs(client, [{ type: ResourceType.topic, name: topic.name ?? "" }]);
       const own = configs.filter(({ source }) => source === "topic");
       described.push({
@@ -77,16 +75,10 @@ export async function describe(context: CommandContext, names: string[], options
         topicId: topic.topicId,
         internal: topic.isInternal,
         configs: Object.fromEntries(own.map(({ name, value }) => [name, value])),
-        partitions: topic.partitions.toSorted((a, b) => a.partitionIndex - b.partitionIndex).map((
-          one,
-        ): DescribedPartition => ({
-          partition: one.partitionIndex,
-          leader: one.leaderId,
-          leaderEpoch: one.leaderEpoch,
-          replicas: one.replicaNodes,
-          logStartOffset: starts.get(one.partitionIndex) ?? null,
-          logEndOffset: ends.get(one.partitionIndex) ?? null,
-        })),
+        partitions: usages.map(({ topic: _, lag: __, lagSeconds: ___, partition, ...usage }): DescribedPartition => {
+          const { leaderId: leader, leaderEpoch, replicaNodes: replicas } = led[partition];
+          return { partition, leader, leaderEpoch, replicas, ...usage };
+        }),
       });
     }
     printResult(context, options, described, (all) =>
@@ -94,13 +86,14 @@ export async function describe(context: CommandContext, names: string[], options
         const settings = Object.entries(configs).map(([name, value]) => `  ${name}=${value}\n`).join("");
         const hasLists = partitions.some(({ replicas }) => replicas.length > 1);
         return `${topic}: ${counted(partitions.length, "partition")}, id ${topicId}\n${settings}\n` + table(
-          ["#PARTITION", "#LEADER", "#EPOCH", "#START", "#END", ...(hasLists ? ["REPLICAS"] : [])],
+          ["#PARTITION", "#LEADER", "#EPOCH", "#START", "#END", ...USAGE_TITLES, ...(hasLists ? ["REPLICAS"] : [])],
           partitions.map((one) => [
             one.partition,
             one.leader < 0 ? null : one.leader,
             one.leaderEpoch < 0 ? null : one.leaderEpoch,
             one.logStartOffset,
             one.logEndOffset,
+            ...usageCells(one),
             ...(hasLists ? [one.replicas.join()] : []),
           ]),
         ) + (hasLists ? ONE_COPY : "");

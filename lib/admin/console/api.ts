@@ -20,6 +20,8 @@ export interface Queries {
   settings(input: SettingsOwner): readonly Setting[];
   search(input: Search): SearchStep;
   message(input: TopicPartition & { offset: number }): Message;
+  /** `missing` has the brokers that could not list theirs. */
+  clients(input: Nothing): { clients: readonly Client[]; missing: readonly number[] };
   groups(input: Nothing): GroupSummary[];
   group(input: { group: string }): Group;
   /** What the coordinator has measured lately, oldest first. */
@@ -145,7 +147,7 @@ export type Verdict = "healthy" | "degraded" | "unavailable";
 /** What `kaas health` prints. */
 export interface Health {
   verdict: Verdict;
-  reasons: { verdict: Verdict; nodeId: number | null; text: string }[];
+  reasons: { verdict: Verdict; nodeIds: number[]; text: string }[];
   brokers: {
     nodeId: number;
     state: BrokerState;
@@ -155,7 +157,7 @@ export interface Health {
     connections: number | null;
     addresses: readonly string[];
   }[];
-  warnings: { nodeId: number; atMs: number; level: string; message: string; details: string; count: number }[];
+  warnings: { nodeIds: number[]; atMs: number; level: string; message: string; details: string; count: number }[];
 }
 
 export interface Quota {
@@ -328,6 +330,17 @@ export interface SearchStep {
   heldBack?: number;
 }
 
+export interface Client {
+  user: string;
+  clientId: string;
+  address: string;
+  library: string;
+  bytesInPerSecond: number;
+  bytesOutPerSecond: number;
+  throttleMs: number;
+  topics: readonly string[];
+}
+
 export interface GroupSummary {
   name: string;
   type: string;
@@ -338,6 +351,8 @@ export interface GroupSummary {
 }
 
 export interface Group extends GroupSummary {
+  /** As in `kaas groups`. */
+  progress: string | null;
   /** Where the next record waits for an open transaction. */
   blocked: TopicPartition[];
   members: readonly {

@@ -1,18 +1,21 @@
 /** Asks brokers how they are, and assesses the cluster for `kaas health` and the console. */
 
-import { finishesWithin, systemClock } from "../../base/clock.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
 import { counted } from "../../base/counted.ts";
-import { ErrorCode, errorName } from "../../base/errors.ts";
+import { ErrorCode } from "../../base/errors.ts";
+import { SHORT_OF_SPACE } from "../../base/observability/health.ts";
+import { sizeText } from "../../base/text_table.ts";
 import { brokerRows, stateOfBroker } from "../../cluster/membership/cluster_report.ts";
 import { brokerIdOf } from "../../cluster/membership/worker_ids.ts";
 import { BrokerRefusal, isDenial } from "../../network/client/broker_refusal.ts";
-import { ClusterClient } from "../../network/client/cluster_client.ts";
+import { ClusterClient, type TopicMetadata } from "../../network/client/cluster_client.ts";
 import { describeHealthRequest, describeHealthResponse } from "../../protocol/messages/operations.ts";
 import type { InputOf } from "../../protocol/schema.ts";
 import { backupStatus } from "./backup.ts";
 import { requireSuccess } from "./jobs.ts";
 import { servedBrokers } from "./served_cluster.ts";
+import { nullIfUnreachable } from "./status.ts";
+import { topicUsage } from "./topic_usage.ts";
 
 /** A partition's state on one broker. */
 export interface ReportedPartition {
@@ -24,6 +27,9 @@ export interface ReportedPartition {
 }
 
 const TIMEOUT_MS = 5000;
+const NAMED_TOPICS = 3;
+/** Begins the notes on how a backup was checked, which call for no action. */
+const STORE_CHECK_PREFIX = "The object store ";
 
 /** Returns the states of all partitions on the broker with this health URL. @throws {CommandFailure} */
 export async function partitionStates(
@@ -53,7 +59,10 @@ export interface HealthReason {
   readonly verdict: (typeof verdicts)[number];
   /** The kind of reason, for scripts. */
   readonly check: string;
+  /** The first of `nodeIds`. */
   readonly nodeId: number | null;
+  /** The brokers that it is about. */
+  readonly nodeIds: number[];
   readonly text: string;
 }
 
@@ -69,20 +78,6 @@ export async function describeHealth(
   );
 }
 
-/** Returns the answer, or null if the broker or its coordinator cannot be reached in time. @throws {BrokerRefusal} */
-export async function nullIfUnreachable<T>(asking: Promise<T>): Promise<T | null> {
-  try {
-    return await finishesWithin(systemClock, TIMEOUT_MS, asking) ? await asking : null;
-  } catch (error) {
-    if (error instanceof CommandFailure || error instanceof BrokerRefusal && isAway(error.code)) return null;
-    throw error;
-  }
-}
-
-function isAway(code: number): boolean {
-  return errorName(code).includes("COORDINATOR");
-}
-
 /**
  * Assesses the cluster. The worst reason and the latest warning come first.
  * @throws {BrokerRefusal | CommandFailure}
@@ -96,8 +91,10 @@ export async function clusterHealth(client: ClusterClient) {
   const answering = new Set(reports.map(({ nodeId }) => nodeId));
 
   const reasons: HealthReason[] = [];
-  const add = (verdict: HealthReason["verdict"], check: string, nodeId: number | null, text: string) =>
-    reasons.push({ verdict, check, nodeId: nodeId && brokerIdOf(nodeId), text });
+  const add = (verdict: HealthReason["verdict"], check: string, nodeId: number | null, text: string) => {
+    const nodeIds = nodeId === null ? [] : [brokerIdOf(nodeId)];
+    reasons.push({ verdict, check, nodeId: nodeIds.at(0) ?? null, nodeIds, text });
+  };
   const partitions = topics.filter(({ isInternal }) => !isInternal).flatMap(({ partitions }) => partitions);
   const offline = partitions.filter(({ leaderId }) => !answering.has(leaderId)).length;
   if (offline > 0) {
@@ -114,13 +111,26 @@ export async function clusterHealth(client: ClusterClient) {
       : `is down; if it is gone for good, run kaas forget ${brokerIdOf(nodeId)}`;
     add(coordinators ? "unavailable" : "degraded", "brokers", nodeId, `broker ${nodeId} ${what}`);
   }
-  for (const { nodeId, problems } of reports) {
-    for (const { check, isOutage, text } of problems) {
-      // Any unauthenticated client can reach a limit, and must not be able to change the verdict. Settings are the
-      // operator's choice. The notice of an expiry comes weeks before any harm.
-      const verdict = ["limits", "settings", "expiry"].includes(check) ? "healthy" : "degraded";
-      add(isOutage ? "unavailable" : verdict, check, nodeId, `broker ${nodeId}: ${text}`);
-    }
+  const problems = reports.flatMap(({ nodeId, problems }) => problems.map((one) => ({ ...one, nodeId })));
+  // Brokers share the volume, but each has its own figures for it, which follow the colon.
+  const alike = Map.groupBy(problems, ({ check, text }) => check === "volume" ? text.split(": ")[0] : text);
+  for (const all of alike.values()) {
+    const { check, isOutage, text } = all[0];
+    const nodeIds = brokerIdsOf(all);
+    // Any unauthenticated client can reach a limit, and must not be able to change the verdict. Settings are the
+    // operator's choice. The notice of an expiry comes weeks before any harm.
+    const isRemark = ["limits", "settings", "expiry"].includes(check);
+    reasons.push({
+      verdict: isOutage ? "unavailable" : isRemark ? "healthy" : "degraded",
+      check,
+      nodeId: nodeIds[0],
+      nodeIds,
+      text: `${nodeIds.length > 1 ? "brokers" : "broker"} ${nodeIds.join(", ")}: ${text}`,
+    });
+  }
+  if (problems.some(({ check, text }) => check === "volume" && SHORT_OF_SPACE.test(text))) {
+    const largest = await largestTopics(client, topics);
+    if (largest.length > 0) add("healthy", "volume", null, `the largest topics are ${largest.join(", ")}`);
   }
   if (answering.has(controllerId)) {
     for (const { verdict, text } of await backupReasons(client)) add(verdict, "backup", null, text);
@@ -137,15 +147,30 @@ export async function clusterHealth(client: ClusterClient) {
     if (state === "draining" || state === "drained") add("healthy", "brokers", nodeId, `broker ${nodeId} is ${state}`);
   }
   reasons.sort((a, b) => verdicts.indexOf(b.verdict) - verdicts.indexOf(a.verdict));
-  const warnings = reports.flatMap(({ nodeId, warnings }) =>
-    warnings.map((one) => ({ nodeId: brokerIdOf(nodeId), ...one }))
-  );
-  return {
-    verdict: reasons.at(0)?.verdict ?? "healthy",
-    reasons,
-    brokers,
-    warnings: warnings.sort((a, b) => b.atMs - a.atMs),
-  };
+  const logged = reports.flatMap(({ nodeId, warnings }) => warnings.map((one) => ({ nodeId, ...one })))
+    .sort((a, b) => b.atMs - a.atMs);
+  const warnings = Array.from(Map.groupBy(logged, ({ message }) => message).values(), (all) => ({
+    ...all[0],
+    nodeId: brokerIdOf(all[0].nodeId),
+    nodeIds: brokerIdsOf(all),
+    count: all.reduce((sum, { count }) => sum + count, 0),
+  }));
+  return { verdict: reasons.at(0)?.verdict ?? "healthy", reasons, brokers, warnings };
+}
+
+function brokerIdsOf(reported: readonly { readonly nodeId: number }[]): number[] {
+  return [...new Set(reported.map(({ nodeId }) => brokerIdOf(nodeId)))].sort((a, b) => a - b);
+}
+
+/** Names the largest topics, as far as their sizes can be found out in time. */
+async function largestTopics(client: ClusterClient, topics: readonly TopicMetadata[]): Promise<string[]> {
+  const usage = await nullIfUnreachable(topicUsage(client, topics.filter(({ isInternal }) => !isInternal))) ?? [];
+  return usage.map(({ topic, bytes, partitions }) => ({
+    topic,
+    size: partitions.reduce((sum, one) => sum + (one.bytes ?? 0), 0),
+    isExact: bytes !== null,
+  })).filter(({ size }) => size > 0).sort((a, b) => b.size - a.size).slice(0, NAMED_TOPICS)
+    .map(({ topic, size, isExact }) => `${topic} (${isExact ? "" : "at least "}${sizeText(size)})`);
 }
 
 /** Returns the status of the backups. Its problems include the remote reads that fail on any broker. */
@@ -175,7 +200,8 @@ async function backupReasons(client: ClusterClient): Promise<Pick<HealthReason, 
     if (status === null) return [{ verdict: "degraded", text: "backup: the controller does not report its status" }];
     return [
       ...status.problems.map((text) => ({ verdict: "degraded" as const, text: `backup: ${text}` })),
-      ...status.notes.map((text) => ({ verdict: "healthy" as const, text: `backup: ${text}` })),
+      ...status.notes.filter((text) => !text.startsWith(STORE_CHECK_PREFIX))
+        .map((text) => ({ verdict: "healthy" as const, text: `backup: ${text}` })),
       ...status.ageMs === null || status.problems.length > 0
         ? []
         : [{ verdict: "healthy" as const, text: `backup: holds all but the last ${Math.ceil(status.ageMs / 1000)} s` }],

@@ -18,6 +18,9 @@ export const HANDED_OVER = "stopping: everything was handed over";
 /** The beginning of the text of a {@link CertificateProblem}. Brokers know a controller's such problems by it. */
 export const CERTIFICATE_PREFIX = "the certificate ";
 
+/** Matches the problem of a data folder that is short of space. */
+export const SHORT_OF_SPACE = /^data folder .* is (nearly )?full: /;
+
 /** A certificate that has expired, or soon will. */
 export interface CertificateProblem {
   readonly text: string;
@@ -156,8 +159,7 @@ export interface PartitionDamage {
 const SLOW_SYNC_MS = 250;
 /** A folder is nearly full when the space above its reserve is below 15% of it, but at most 4 GiB; or below 5%. */
 const LOW_ROOM = { fraction: 0.15, maxBytes: 4 * 2 ** 30, minFraction: 0.05 };
-const FULL_ADVICE = "enlarge the volume, delete topics or records, or lower a retention. If that frees nothing, " +
-  "the log says why";
+const SPACE_ADVICE = "enlarge the volume, delete topics or records, or lower a retention";
 /** How long a lost session is reported, so that a broker with recurring losses does not look healthy in between. */
 const LOSS_COUNTS_MS = 10 * 60_000;
 const LOSS_CAUSES = {
@@ -247,9 +249,13 @@ export function brokerProblems(
       ? `. Manual snapshots keep the space of deleted and expired records; remove them with "${folder.snapshotRemedy}"`
       : "";
     const details: Partial<Record<typeof word, string>> = {
-      slow: `: syncs take ${Math.round(folder.syncP99Ms)} ms (p99)`,
-      "nearly full": `: producers are refused after ${Math.floor(roomOf(folder) / 2 ** 20)} MiB more${snapshots}`,
-      full: `: ${FULL_ADVICE}${snapshots}`,
+      slow: `: syncs take ${
+        Math.round(folder.syncP99Ms)
+      } ms (p99). Check the storage, and whether this machine is short of CPU`,
+      "nearly full": `: producers are refused after ${
+        Math.floor(roomOf(folder) / 2 ** 20)
+      } MiB more; ${SPACE_ADVICE}${snapshots}`,
+      full: `: ${SPACE_ADVICE}. If that frees nothing, the log says why${snapshots}`,
     };
     add(
       "volume",

@@ -1,7 +1,7 @@
 /**
  * Structured logging: a message plus fields. On a terminal a line reads
- * `12:04:05.123 INFO  listening  name=PLAINTEXT port=9092`. Elsewhere it is one JSON object per line, with `time` (RFC
- * 3339, UTC), `level`, `message` and the fields.
+ * `2026-01-31T12:04:05.123Z INFO  listening  name=PLAINTEXT port=9092`. Elsewhere it is one JSON object per line, with
+ * `time`, `level`, `message` and the fields.
  *
  * Invariants:
  * - One event is one line, whatever its fields contain.
@@ -181,7 +181,7 @@ function lineOf(sink: Sink, level: LogLevel, message: string, fields: LogFields)
     return `${oneLine(JSON.stringify(entry))}\n`;
   }
   const details = fieldsText(fields);
-  return `${time.slice(11, 23)} ${level.toUpperCase().padEnd(5)} ${oneLine(message)}${details && `  ${details}`}\n`;
+  return `${time} ${level.toUpperCase().padEnd(5)} ${oneLine(message)}${details && `  ${details}`}\n`;
 }
 
 /** Makes a value JSON-safe: errors (with their causes), bigints and cyclic objects become strings. */

@@ -77,7 +77,12 @@ import { streamsGroupHeartbeatHandler } from "./groups/streams_group_heartbeat.t
 import { streamsGroupTopologyDescriptionUpdateHandler } from "./groups/streams_group_topology_description_update.ts";
 import { syncGroupHandler } from "./groups/sync_group.ts";
 import { getTelemetrySubscriptionsHandler, pushTelemetryHandler } from "./metrics/client_metrics.ts";
-import { describeHealthHandler, describeLagHandler, describeStatusHandler } from "./metrics/measurements.ts";
+import {
+  describeClientsHandler,
+  describeHealthHandler,
+  describeLagHandler,
+  describeStatusHandler,
+} from "./metrics/measurements.ts";
 import { deleteRecordsHandler } from "./partitions/delete_records.ts";
 import { describeProducersHandler } from "./partitions/describe_producers.ts";
 import { fetchHandler } from "./partitions/fetch.ts";
@@ -201,6 +206,7 @@ export function handlersOf(broker: Broker): GuardedHandler[] {
     guard(pushTelemetryHandler(broker), anyone),
     guard(describeStatusHandler(broker), perItem),
     guard(describeLagHandler(broker), perItem),
+    guard(describeClientsHandler(broker), onCluster("Describe"), perItem),
     guard(describeHealthHandler(broker), onCluster("DescribeConfigs")),
     guard(drainBrokerHandler(broker), onCluster("Alter")),
     guard(rebalanceHandler(broker), onCluster("Alter")),

@@ -25,6 +25,7 @@ import type { SharePartitions } from "../shares/share_partitions.ts";
 import { BrokerStates } from "./broker_states.ts";
 import { clientLimitMetrics } from "./client_limit_metrics.ts";
 import { ClientTelemetry } from "./client_telemetry.ts";
+import { ClientTraffic } from "./client_traffic.ts";
 import { folderMetrics, folderStatus } from "./folder_metrics.ts";
 import { GroupLag, type MeasuredGroup } from "./group_lag.ts";
 import { LogProbe } from "./log_probe.ts";
@@ -69,6 +70,7 @@ export interface Measurements {
 
 export interface BrokerMetrics extends Component {
   readonly requests: RequestMetrics;
+  readonly clients: ClientTraffic;
   readonly telemetry: ClientTelemetry;
   readonly measurements: Measurements;
 }
@@ -84,7 +86,8 @@ export function createBrokerMetrics(
   const { nodeId } = membership;
   const { otlp } = metricExport;
   const probe = new LogProbe({ disk, clock, partitions, findByTime: resources.findByTime });
-  const requests = new RequestMetrics(clock, requestTracer(otlp, { clock, random, topics }));
+  const clients = new ClientTraffic(clock);
+  const requests = new RequestMetrics(clock, clients, requestTracer(otlp, { clock, random, topics }));
   const led = new PartitionMetrics({ nodeId, clock, config, cluster, topics, partitions, probe });
   const sizes = new PartitionSizes(clock, partitions, probe);
   const states = new BrokerStates(cluster, assignment, logger);
@@ -121,13 +124,16 @@ export function createBrokerMetrics(
 
   let measuredMs = -Infinity;
   const rates = polling(clock, RATE_INTERVAL_MS, () => {
-    traffic.measure((clock.monotonicMs() - measuredMs) / 1000, (name) => topics.readable.get(name) !== undefined);
+    const seconds = (clock.monotonicMs() - measuredMs) / 1000;
+    traffic.measure(seconds, (name) => topics.readable.get(name) !== undefined);
+    clients.measure(seconds);
     measuredMs = clock.monotonicMs();
     states.update();
   });
   return {
     ...inOrder({ stop: () => connections.close() }, rates, led, sizes, lag),
     requests,
+    clients,
     telemetry: new ClientTelemetry({ nodeId, clock, random, config, receiver: otlp?.takesMetrics ? otlp : null }),
     measurements: {
       probe,

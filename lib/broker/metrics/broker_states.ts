@@ -1,13 +1,15 @@
-/** Logs and exports the state of each broker. Every broker does so, because the controller itself may die. */
+/** Logs a new controller, and logs and exports the brokers' states. Every broker does so, as the controller may die. */
 
 import type { Logger } from "../../base/observability/logger.ts";
 import { type Metric, metricBuilders } from "../../base/observability/metric.ts";
+import { nodeIdOf } from "../../cluster/membership/broker_record.ts";
 import { brokerRows, brokerStates, reportBrokers, stateOfBroker } from "../../cluster/membership/cluster_report.ts";
 import type { AssignmentView } from "../partitions/assignment_view.ts";
 import type { Cluster } from "../partitions/cluster_view.ts";
 
 export class BrokerStates {
   #states = new Map<number, string>();
+  #controller: string | null = null;
 
   constructor(
     private readonly cluster: Pick<Cluster, "registered">,
@@ -19,6 +21,11 @@ export class BrokerStates {
   update(): void {
     const { latest } = this.assignment;
     if (latest === null) return;
+    if (latest.controller !== (this.#controller ?? latest.controller)) {
+      const [controller, former] = [latest.controller, this.#controller!].map(controllerText);
+      this.logger.info("the controller has changed", { controller, former, epoch: latest.controllerEpoch });
+    }
+    this.#controller = latest.controller;
     const before = this.#states;
     const rows = brokerRows(reportBrokers(this.cluster.registered(), latest));
     this.#states = new Map(rows.map((row) => [row.nodeId, stateOfBroker(row)]));
@@ -32,4 +39,8 @@ export class BrokerStates {
     yield metricBuilders(brokerStates, (state) => ({ state }))
       .gauge("kaas_brokers", "Brokers of the cluster.", (state) => states.filter((one) => one === state).length);
   }
+}
+
+function controllerText(name: string): string {
+  return nodeIdOf(name) < 0 ? name : `broker ${nodeIdOf(name)}`;
 }

@@ -142,7 +142,7 @@ export class GroupLag {
         const lags = signal.aborted ? undefined : await this.#ask(leader, positions);
         if (lags === undefined) return;
         positions.forEach((position, at) =>
-          Object.assign(position, lags[at], position.share && { lag: position.share.lag })
+          Object.assign(position, { lag: position.share?.lag ?? lags[at].lag, lagMs: lags[at].lagMs })
         );
       }
     }));

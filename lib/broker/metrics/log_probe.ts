@@ -1,6 +1,6 @@
 /**
  * Finds out the offsets, sizes and record ages of the partitions that this broker leads. An idle partition stays closed,
- * unless it needs recovery or a group has records left in it.
+ * unless it needs recovery, or a group stands in a remote or damaged segment.
  */
 
 import { type Clock, finishesWithin } from "../../base/clock.ts";
@@ -8,6 +8,7 @@ import { isControl, nextOffset } from "../../protocol/records/batch.ts";
 import { RecordsFault } from "../../protocol/records/fault.ts";
 import type { StorageResources } from "../../storage/log/resources.ts";
 import { type ClosedExtent, closedExtent } from "../../storage/unopened_log.ts";
+import { closedBatch } from "../../storage/unopened_read.ts";
 import { type Disk, ignoreDiskError } from "../../volume/disk/disk.ts";
 import type { Partition } from "../partitions/partition.ts";
 import type { Partitions } from "../partitions/partitions.ts";
@@ -133,11 +134,9 @@ export class LogProbe {
 
   /** Returns the timestamp of the first record from an offset on: null if there is none, -1 if it is unknown. */
   async #timestampFrom(partition: Partition, fromOffset: number): Promise<number | null> {
-    const log = await partition.log();
-    if (typeof log === "number") return -1;
     for (let offset = fromOffset, skipped = 0; skipped < MAX_SKIPPED_BATCHES; skipped++) {
-      const read = await log.read({ offset, maxBytes: 0, minOneBatch: true, limit: "highWatermark" });
-      if (read.kind === "refused") return -1;
+      const read = await this.#batchAt(partition, offset);
+      if (read === null) return -1;
       try {
         if (read.bytes.length === 0) return null;
         offset = nextOffset(read.bytes);
@@ -150,5 +149,19 @@ export class LogProbe {
       }
     }
     return -1;
+  }
+
+  /** Returns the first batch that ends after an offset: empty at the high watermark, null if it cannot be read. */
+  async #batchAt(partition: Partition, offset: number): Promise<{ bytes: Uint8Array; release(): void } | null> {
+    const closed = partition.state === "unopened" ? this.#closed.get(partition) : undefined;
+    if (closed !== undefined) {
+      const bytes = offset >= closed.highWatermark ? new Uint8Array() : await partition.located()
+        .then((directory) => closedBatch(this.options.disk, directory, offset)).catch(ignoreDiskError);
+      if (bytes) return { bytes, release() {} };
+    }
+    const log = await partition.log();
+    if (typeof log === "number") return null;
+    const read = await log.read({ offset, maxBytes: 0, minOneBatch: true, limit: "highWatermark" });
+    return read.kind === "refused" ? null : read;
   }
 }

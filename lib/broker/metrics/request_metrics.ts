@@ -6,6 +6,7 @@ import { Timings } from "../../base/observability/timings.ts";
 import type { Connection, NetworkCounters } from "../../network/server/connection.ts";
 import { apiName, type Exchange, type RequestObserver } from "../../network/server/dispatcher.ts";
 import type { ListenerInfo } from "../../network/server/handler.ts";
+import type { ClientTraffic } from "./client_traffic.ts";
 import type { RequestTracer } from "./request_spans.ts";
 
 /** As Strimzi's rules spell them. */
@@ -27,13 +28,18 @@ export class RequestMetrics implements RequestObserver {
   readonly #apis = new Map<number, ApiCounts>();
   readonly #throttledMs = new Map<string, number>();
 
-  constructor(readonly clock: Clock, private readonly tracer: RequestTracer | null) {}
+  constructor(
+    readonly clock: Clock,
+    private readonly clients: ClientTraffic,
+    private readonly tracer: RequestTracer | null,
+  ) {}
 
   answered(exchange: Exchange): void {
     const api = this.#apis.get(exchange.apiKey) ?? this.#add(exchange);
     const nowMs = api.times.recordSince(exchange.startedMs);
     api.byVersion[exchange.apiVersion]++;
     if (exchange.throttleMs > 0) addTo(this.#throttledMs, exchange.principal.name, exchange.throttleMs, MAX_USERS);
+    this.clients.answered(exchange, exchange.requestBytes, exchange.responseBytes, exchange.throttleMs);
     this.tracer?.(exchange, nowMs - exchange.startedMs);
   }
 

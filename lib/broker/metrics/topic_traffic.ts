@@ -2,11 +2,7 @@
 
 import { ErrorCode } from "../../base/errors.ts";
 import { Labels, type Metric, metricBuilders } from "../../base/observability/metric.ts";
-
-/** Weight of the latest measurement in the rates. */
-const LATEST_WEIGHT = 0.5;
-/** A rate that has decayed below this is 0. */
-const LEAST_RATE = 0.01;
+import { Flow, type Rates, totalRates } from "./flow.ts";
 
 /** Errors that only send a client elsewhere. As in Kafka, they do not count as failures. */
 const REDIRECTIONS: ReadonlySet<number> = new Set([
@@ -29,7 +25,6 @@ const HELP = {
   failedFetchRequests: "Reads that were refused, except to redirect the client.",
 };
 const COUNTERS = Object.keys(HELP) as (keyof typeof HELP)[];
-const RATED = ["bytesIn", "bytesOut", "messagesIn"] as const;
 
 /** The traffic of one topic. */
 class Traffic {
@@ -40,14 +35,17 @@ class Traffic {
   totalFetchRequests = 0;
   failedProduceRequests = 0;
   failedFetchRequests = 0;
-  readonly perSecond = { bytesIn: 0, bytesOut: 0, messagesIn: 0 };
-  readonly #measured = { ...this.perSecond };
+  /** The partitions that are in use, by index. */
+  readonly flows = new Map<number, Flow>();
 
   constructor(readonly labels: Labels) {}
 
-  appended(bytes: number, records: number): void {
+  appended(partition: number, bytes: number, records: number): void {
     this.bytesIn += bytes;
     this.messagesIn += records;
+    const flow = this.#flowOf(partition);
+    flow.bytesIn += bytes;
+    flow.recordsIn += records;
   }
 
   /** Counts the answer for one partition of a Produce request. */
@@ -57,23 +55,25 @@ class Traffic {
   }
 
   /** Counts the answer for one partition of a Fetch request. */
-  fetched(errorCode: number, bytes: number): void {
+  fetched(partition: number, errorCode: number, bytes: number): void {
     this.totalFetchRequests++;
     this.bytesOut += bytes;
+    if (bytes > 0) this.#flowOf(partition).bytesOut += bytes;
     if (errorCode !== ErrorCode.NONE && !REDIRECTIONS.has(errorCode)) this.failedFetchRequests++;
   }
 
   /** Updates the rates, `seconds` after the last time. */
   measure(seconds: number): void {
-    const { perSecond } = this;
-    const isIdle = this.bytesIn === this.#measured.bytesIn && this.bytesOut === this.#measured.bytesOut;
-    if (isIdle && perSecond.bytesIn + perSecond.bytesOut + perSecond.messagesIn === 0) return;
-    for (const name of RATED) {
-      const latest = (this[name] - this.#measured[name]) / seconds;
-      const rate = LATEST_WEIGHT * latest + (1 - LATEST_WEIGHT) * perSecond[name];
-      perSecond[name] = rate < LEAST_RATE ? 0 : rate;
-      this.#measured[name] = this[name];
+    for (const [partition, flow] of this.flows) {
+      flow.measure(seconds);
+      if (flow.isIdle) this.flows.delete(partition);
     }
+  }
+
+  #flowOf(partition: number): Flow {
+    let flow = this.flows.get(partition);
+    if (flow === undefined) this.flows.set(partition, flow = new Flow());
+    return flow;
   }
 }
 
@@ -108,13 +108,14 @@ export class TopicTraffic {
   }
 
   /** Returns the rates of the topics that are in use. */
-  rates() {
-    return Array.from(this.#topics, ([topic, { perSecond }]) => ({
-      topic,
-      bytesInPerSecond: perSecond.bytesIn,
-      bytesOutPerSecond: perSecond.bytesOut,
-      recordsInPerSecond: perSecond.messagesIn,
-    })).filter(({ bytesInPerSecond, bytesOutPerSecond }) => bytesInPerSecond + bytesOutPerSecond > 0);
+  rates(): (Rates & { readonly topic: string })[] {
+    return Array.from(this.#topics, ([topic, { flows }]) => ({ topic, ...totalRates(flows.values()) }))
+      .filter(({ bytesInPerSecond, bytesOutPerSecond }) => bytesInPerSecond + bytesOutPerSecond > 0);
+  }
+
+  /** Returns the rates of a partition; undefined if it is idle. */
+  ratesOf(topic: string, partition: number): Rates | undefined {
+    return this.#topics.get(topic)?.flows.get(partition);
   }
 
   /** As in Kafka, the series without a topic is the total. */

@@ -252,5 +252,6 @@ function logChanges(logger: Logger, previous: Assignment, next: Assignment): voi
   }
   if (movesOf(previous).length === 0 || movesOf(next).length > 0) return;
   const index = indexOf(next.partitions);
-  logger.info("partitions moved", { led: index.leaders().sort().map((id) => `${id}=${index.countOf(id)}`).join() });
+  const led = index.leaders().sort().map((id) => `${nodeIdOf(id)}=${index.countOf(id)}`).join();
+  if (led !== "") logger.info("partitions moved", { led });
 }

@@ -1,4 +1,7 @@
-/** DescribeLag, an API of kaas: asks the leader of partitions how far offsets are behind, in offsets and in time. */
+/**
+ * DescribeLag, an API of kaas: asks the leader of partitions how far offsets are behind, in offsets and in time, and how
+ * large and busy the partitions are.
+ */
 
 import { array, int32, int64, message, string, struct } from "../schema.ts";
 
@@ -19,6 +22,12 @@ export const describeLagResponse = message(
       lag: int64(),
       /** The age of the first record from the offset on; 0 if there is none. */
       lagMs: int64(),
+      logStartOffset: int64().default(-1).tagged(0, 0),
+      highWatermark: int64().default(-1).tagged(1, 0),
+      /** Known only to a caller who may describe the cluster, as with DescribeLogDirs. */
+      sizeBytes: int64().default(-1).tagged(2, 0),
+      bytesInPerSecond: int64().default(-1).tagged(3, 0),
+      bytesOutPerSecond: int64().default(-1).tagged(4, 0),
     })),
   },
 );

@@ -16,6 +16,8 @@ export const describeStatusRequest = message(
     includeSizes: bool().default(false),
     /** The group whose `lagHistory` is wanted. */
     historyOf: string().nullable(0).default(null).tagged(0, 0),
+    /** The groups that `still` is wanted for. */
+    stillOf: array(string()).tagged(1, 0),
   },
 );
 
@@ -70,5 +72,10 @@ export const describeStatusResponse = message(
     })),
     /** Oldest first. Only from the coordinator, and only for a caller who may describe all of the group's topics. */
     lagHistory: array(struct({ atMs: int64(), lag: int64(), lagMs: int64() })).tagged(0, 0),
+    /** For how long each offset has not moved, in those of the groups that this broker coordinates. */
+    still: array(struct({
+      groupId: string(),
+      partitions: array(struct({ topic: string(), partition: int32(), stillMs: int64() })),
+    })).tagged(1, 0),
   },
 );

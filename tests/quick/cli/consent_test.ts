@@ -25,6 +25,7 @@ const ROWS = {
   "produce": KEEPS,
   "consume": KEEPS,
   "completion": KEEPS,
+  "clients": KEEPS,
   "topics list": KEEPS,
   "topics describe": KEEPS,
   "topics create": KEEPS,

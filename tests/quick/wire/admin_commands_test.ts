@@ -238,7 +238,7 @@ Deno.test("kaas admin groups reset-offsets computes each kind of target, and app
     await Deno.writeTextFile(file.path, csv);
     await says("groups", "reset-offsets", "fresh", "--from-file", file.path, "--execute");
     assert.equal((await json("groups", "describe", "fresh"))[0].totalLag, 0);
-    await Deno.writeTextFile(file.path, "orders;0;3\n");
+    await Deno.writeTextFile(file.path, "orders,0,three\n");
     assert.match(
       await complains(2, "groups", "reset-offsets", "fresh", "--from-file", file.path),
       /:1: expected TOPIC,PARTITION/,

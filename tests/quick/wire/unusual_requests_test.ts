@@ -19,13 +19,14 @@ Deno.test("DescribeConfigs with an empty list of names describes all settings", 
   }
 });
 
-Deno.test("kaas admin configs alter warns of --delete for an unknown setting, and applies the other changes", async () => {
+Deno.test("kaas admin configs alter refuses --delete for an unknown setting, and changes nothing", async () => {
   await using wire = await WireBroker.start();
   await wire.createTopic("t");
   for (const [resource, name] of [["--topic t", "retention.ms"], ["--all-brokers", "log.retention.ms"]]) {
     const { code, err } = await tryAdmin(`configs alter ${resource} --delete no.such --set ${name}=123456`, wire);
-    assert.deepEqual([code, err], [0, "warning: --delete no.such: unknown setting\n"]);
-    assert.match((await tryAdmin(`configs describe ${resource}`, wire)).out, /123456/);
+    assert.equal(code, 2);
+    assert.match(err, /has no setting no\.such/);
+    assert.doesNotMatch((await tryAdmin(`configs describe ${resource}`, wire)).out, /123456/);
   }
   assert.equal((await tryAdmin("configs alter --all-brokers --delete log.dirs", wire)).code, 0, "a read-only setting");
 });

@@ -12,7 +12,7 @@ Deno.test("On a terminal the log is text, and Ctrl-C ends the broker cleanly", {
   await withFolder(async (folder) => {
     const command = brokerCommand("--data", folder, "--listen", "127.0.0.1:0").map((word) => `'${word}'`).join(" ");
     const { child, output, ended } = await start(["script", "-qec", `exec ${command}`, "/dev/null"]);
-    assert.match(output, /^\d\d:\d\d:\d\d\.\d{3} INFO .*kaas broker started {2}version=/m);
+    assert.match(output, /^[\d-]{10}T\d\d:\d\d:\d\d\.\d{3}Z INFO .*kaas broker started {2}version=/m);
     const keyboard = child.stdin.getWriter();
     await keyboard.write(Uint8Array.of(3)); // Ctrl-C
     await keyboard.close();

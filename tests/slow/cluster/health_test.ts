@@ -37,7 +37,7 @@ Deno.test({
       const data = ["--data", cluster.dataFolder];
       const stated = await admin(["partitions", "orders", "--states", ...data]);
       assert.deepEqual(stated.map(({ state }: { state: string }) => state), Array(4).fill("leading"));
-      assert.match(stated[0].why, /^the takeover has read \d+ bytes$/);
+      assert.match(stated[0].why, /^it is assigned to this broker/);
       // A broker knows the same, less what only the folder has.
       const byBroker = await admin(["partitions", "orders", "--bootstrap", first.bootstrap]);
       const plain = await admin(["partitions", "orders", ...data]);

@@ -118,8 +118,8 @@ clusterTest(
     assert.equal(states.length, 6);
     for (const { partition, why } of states) {
       // A partition that was being handed over may have records past its checkpoint.
-      const scanned = /^the takeover has read (\d+) bytes$/.exec(why);
-      assert.ok(Number(scanned?.[1]) < sizes[partition], `${why}, of ${sizes[partition]}`);
+      const [, scanned = 0] = /^it is assigned to this broker(?:, which recovered its last (\d+) bytes)?$/.exec(why)!;
+      assert.ok(Number(scanned) < sizes[partition], `${why}, of ${sizes[partition]}`);
     }
   },
 );

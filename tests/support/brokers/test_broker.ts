@@ -15,6 +15,8 @@ import { TopicRecovery } from "../../../lib/broker/backup/snapshots/topic_recove
 import type { Broker } from "../../../lib/broker/handlers/shared/served_broker.ts";
 import { handlersOf } from "../../../lib/broker/handlers/table.ts";
 import { ClientTelemetry } from "../../../lib/broker/metrics/client_telemetry.ts";
+import { ClientTraffic } from "../../../lib/broker/metrics/client_traffic.ts";
+import { CommitHistory } from "../../../lib/broker/metrics/commit_history.ts";
 import { LogProbe } from "../../../lib/broker/metrics/log_probe.ts";
 import { TopicTraffic } from "../../../lib/broker/metrics/topic_traffic.ts";
 import { AwaitedRetries } from "../../../lib/broker/partitions/awaited_retries.ts";
@@ -175,6 +177,8 @@ export class TestBroker {
           onResumed() {},
         }),
         traffic: new TopicTraffic(),
+        clients: new ClientTraffic(clock),
+        commits: new CommitHistory(),
         telemetry: new ClientTelemetry({ clock, random, config, nodeId, receiver: null }),
         health: {} as Broker["health"],
         placement: {} as Broker["placement"],

@@ -3,7 +3,7 @@
 import { finishesWithin, systemClock } from "../../../base/clock.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
 import { partitionKey } from "../../../partition_state.ts";
-import { type BrokerStatus, brokerStatus } from "../../operations/status.ts";
+import { type BrokerStatus, brokerStatus, nullIfUnknown } from "../../operations/status.ts";
 import type { Move, Rates } from "../api.ts";
 
 const MAX_WAIT_MS = 300;
@@ -20,11 +20,6 @@ interface Latest {
 }
 
 type Wanted = Parameters<typeof brokerStatus>[2];
-
-/** Turns the protocol's -1 for "unknown" into null. */
-export function nullIfUnknown(value: number): number | null {
-  return value < 0 ? null : value;
-}
 
 export function totalRates(topics: BrokerStatus["topics"]): Rates {
   return topics.reduce((sum, one) => ({

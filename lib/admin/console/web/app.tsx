@@ -4,6 +4,7 @@ import { render } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { AccountContext, link, useAccount, usePath } from "./navigation.ts";
 import { AccessPage } from "./pages/access.tsx";
+import { ClientsPage } from "./pages/clients.tsx";
 import { BrokerPage, ClusterPage } from "./pages/cluster.tsx";
 import { GroupPage, GroupsPage } from "./pages/groups.tsx";
 import { SchemasPage, SubjectPage } from "./pages/schemas.tsx";
@@ -21,6 +22,7 @@ const sections = [
   { path: "cluster", title: "Cluster", icon: "M4 4h6v6H4zM14 4h6v6h-6zM4 14h6v6H4zM14 14h6v6h-6z" },
   { path: "topics", title: "Topics", icon: "M4 6h16M4 12h11M4 18h14" },
   { path: "groups", title: "Groups", icon: "M3 12h18M9 12l5-7h7M9 12l5 7h7" },
+  { path: "clients", title: "Clients", icon: "M4 5h16v11H4zM9 20h6M12 16v4", isOperators: true },
   { path: "schemas", title: "Schemas", icon: "M9 4H7v6l-3 2 3 2v6h2M15 4h2v6l3 2-3 2v6h-2" },
   { path: "transactions", title: "Transactions", icon: "M7 4H4v16h3M17 4h3v16h-3M8 12l3 3 5-6" },
   { path: "snapshots", title: "Snapshots", icon: "M8 8h12v12H8zM4 16V4h12" },
@@ -36,6 +38,8 @@ function pageAt([section, name, tab]: string[]) {
       return name ? <TopicPage key={name} name={name} tab={tab ?? "messages"} /> : <TopicsPage />;
     case "groups":
       return name === undefined ? <GroupsPage /> : <GroupPage key={name} name={name} />;
+    case "clients":
+      return <ClientsPage />;
     case "schemas":
       return name ? <SubjectPage key={name} name={name} /> : <SchemasPage />;
     case "transactions":

@@ -1,9 +1,11 @@
 /** Creates, alters and deletes topics. */
 
 import { recoveryCopyLines } from "../../../backup/snapshots/recovery_copies.ts";
+import { CommandFailure } from "../../../base/command_errors.ts";
 import { counted } from "../../../base/counted.ts";
 import { ErrorCode } from "../../../base/errors.ts";
 import { timeText } from "../../../base/text_table.ts";
+import { isInternalTopic } from "../../../cluster/topics/topic_name.ts";
 import { BrokerRefusal, type Permission } from "../../../network/client/broker_refusal.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
 import { createPartitionsRequest, createPartitionsResponse } from "../../../protocol/messages/create_partitions.ts";
@@ -71,6 +73,7 @@ export async function planTopicAlteration(
   client: ClusterClient,
   { topic: name, partitions, changes = {} }: TopicAlteration,
 ): Promise<Plan> {
+  if (isInternalTopic(name)) throw new CommandFailure(`the name ${name} is reserved for an internal topic`);
   const resources = [{ type: ResourceType.topic, name }];
   const settings = Object.keys(changes).length > 0 ? await planSettings(client, { resources, changes }) : null;
   const [topic] = await existingTopics(client, partitions === undefined ? [] : [name]);

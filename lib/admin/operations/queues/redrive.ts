@@ -22,6 +22,13 @@ import { describeConfigs, ResourceType } from "../configs.ts";
 import { type Outcome, type Position, RedriveProgress } from "./redrive_progress.ts";
 import { sharePositions } from "./share_offsets.ts";
 
+/**
+ * - `foreign`: the letter does not point to a partition that the group reads and the caller may describe.
+ * - `gone`: the original was deleted, compacted away or aborted.
+ * - `different`: another record has the original's offset.
+ */
+export type HoldCause = "foreign" | "gone" | "different";
+
 export interface RedriveReport {
   readonly deadLetterTopic: string;
   /** Records by topic. */
@@ -30,11 +37,10 @@ export interface RedriveReport {
   readonly originals: Readonly<Record<string, readonly OffsetRange[]>>;
   /** How many of them are a letter's own copy. */
   readonly sentCopies: number;
-  /**
-   * The number of new letters that are held back: their original is gone, was aborted or differs from their copy, or it
-   * is not in a partition that the group reads and the caller may describe. Later calls try them again.
-   */
+  /** The number of new letters that are held back. Later calls try them again. */
   readonly skipped: number;
+  /** Those of them by cause. */
+  readonly skippedFor: Readonly<Partial<Record<HoldCause, number>>>;
   /** The number of letters that an earlier call has held back, and this one too. */
   readonly stillSkipped: number;
   /** How many of all those have a copy that {@link RedriveOptions.trustsCopies} would send. */
@@ -91,16 +97,16 @@ export async function redrive(
     const held = new Set<Letter>();
     for (const letter of pending) {
       const { topic, partition, copy } = letter;
-      const original = originals.get(letter);
+      const original = originals.get(letter) ?? "foreign";
       const isCopyUsable = hasCopy(letter) && sources.has(partitionKey(letter));
-      if (original !== undefined) {
+      if (typeof original !== "string") {
         const { key, value, headers } = original;
         if (tally.addOriginal(letter)) records.push({ topic, partition, key, value, headers });
       } else if (isCopyUsable && trustsCopies) {
         tally.addCopy(letter);
         records.push({ topic, partition, key: copy.key, value: copy.value });
       } else {
-        tally.addHeld({ isNew: progress.stateOf(copy) === "new", isCopyUsable });
+        tally.addHeld({ isNew: progress.stateOf(copy) === "new", isCopyUsable, cause: original });
         held.add(letter);
       }
     }
@@ -117,7 +123,13 @@ export async function redrive(
 class Tally {
   readonly #sent = new Map<string, number>();
   readonly #originals = new Map<string, Set<number>>();
-  readonly #counts = { sentCopies: 0, skipped: 0, stillSkipped: 0, heldCopies: 0 };
+  readonly #counts = {
+    sentCopies: 0,
+    skipped: 0,
+    skippedFor: {} as Partial<Record<HoldCause, number>>,
+    stillSkipped: 0,
+    heldCopies: 0,
+  };
 
   /** Returns false if another letter has pointed to the same record, which is sent only once. */
   addOriginal(letter: Letter): boolean {
@@ -133,7 +145,8 @@ class Tally {
     this.#addSent(letter);
   }
 
-  addHeld({ isNew, isCopyUsable }: { readonly isNew: boolean; readonly isCopyUsable: boolean }): void {
+  addHeld({ isNew, isCopyUsable, cause }: { isNew: boolean; isCopyUsable: boolean; cause: HoldCause }): void {
+    if (isNew) this.#counts.skippedFor[cause] = (this.#counts.skippedFor[cause] ?? 0) + 1;
     this.#counts[isNew ? "skipped" : "stillSkipped"]++;
     if (isCopyUsable) this.#counts.heldCopies++;
   }
@@ -170,14 +183,14 @@ function letterOf(copy: ReadRecord): Letter {
   };
 }
 
-/** Returns the records that the letters point to, as far as those still exist. */
-async function originalsOf(leaders: Leaders, letters: Iterable<Letter>): Promise<Map<Letter, ReadRecord>> {
-  const originals = new Map<Letter, ReadRecord>();
+/** Returns the records that the letters point to, or why they cannot be had. */
+async function originalsOf(leaders: Leaders, letters: Iterable<Letter>): Promise<Map<Letter, ReadRecord | HoldCause>> {
+  const originals = new Map<Letter, ReadRecord | HoldCause>();
   for (const some of Map.groupBy(letters, partitionKey).values()) {
     const records = await committedRecords(leaders, some[0], some.map(({ offset }) => offset));
     for (const letter of some) {
       const record = records.get(letter.offset);
-      if (record !== undefined && isOriginal(record, letter)) originals.set(letter, record);
+      originals.set(letter, record === undefined ? "gone" : isOriginal(record, letter) ? record : "different");
     }
   }
   return originals;

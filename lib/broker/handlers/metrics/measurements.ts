@@ -1,7 +1,10 @@
-/** DescribeStatus, DescribeLag and DescribeHealth: what the console and `kaas admin` show beyond Kafka's APIs. */
+/** The APIs for what the console and the commands show beyond Kafka's: status, lag, clients and health. */
 
+import { ErrorCode } from "../../../base/errors.ts";
 import { metricsResponse } from "../../../base/observability/exposition.ts";
+import { type TopicPartition } from "../../../base/topic_partition.ts";
 import { version } from "../../../base/version.ts";
+import { describeClientsRequest, describeClientsResponse } from "../../../protocol/messages/describe_clients.ts";
 import { describeLagRequest, describeLagResponse, MAX_LAG_POSITIONS } from "../../../protocol/messages/describe_lag.ts";
 import { describeStatusRequest, describeStatusResponse } from "../../../protocol/messages/describe_status.ts";
 import { describeHealthRequest, describeHealthResponse } from "../../../protocol/messages/operations.ts";
@@ -18,7 +21,7 @@ export function describeStatusHandler(
     request: describeStatusRequest,
     response: describeStatusResponse,
     isListedFor: isKaasTool,
-    handle({ movesSinceMs, includeGroups, includeSizes, historyOf }, _context, access) {
+    handle({ movesSinceMs, includeGroups, includeSizes, historyOf, stillOf }, _context, access) {
       const { traffic, measurements } = broker;
       const isVisible = ({ topic }: { readonly topic: string }) => access.sees("topic", topic);
       const groups = includeGroups ? measurements.groups().filter(({ groupId }) => access.sees("group", groupId)) : [];
@@ -31,9 +34,22 @@ export function describeStatusHandler(
         sizes: includeSizes && access.sees("cluster") ? measurements.sizes().filter(isVisible) : [],
         folders: access.sees("cluster") ? measurements.folders() : [],
         groups: groups.map(({ groupId, partitions }) => ({ groupId, partitions: partitions.filter(isVisible) })),
+        still: [...new Set(stillOf)].filter((groupId) => access.sees("group", groupId))
+          .map((groupId) => ({ groupId, partitions: stillTimes(broker, groupId).filter(isVisible) }))
+          .filter(({ partitions }) => partitions.length > 0),
       };
     },
   };
+}
+
+function stillTimes({ clock, commits, groups }: Broker, groupId: string): (TopicPartition & { stillMs: number })[] {
+  const coordinator = groups.of(groupId);
+  if (coordinator.availability !== ErrorCode.NONE) return [];
+  return (coordinator.offsetsOf(groupId)?.all() ?? []).map((one) => ({
+    topic: one.topic,
+    partition: one.partition,
+    stillMs: Math.max(0, Math.round(clock.monotonicMs() - commits.unchangedSinceMs(groupId, one))),
+  }));
 }
 
 /** Serves DescribeLag. A topic that the caller may not describe looks like one that does not exist. */
@@ -47,7 +63,41 @@ export function describeLagHandler(
     async handle({ positions }, _context, access) {
       const asked = positions.slice(0, MAX_LAG_POSITIONS)
         .map((one) => access.allows("Describe", "topic", one.topic) ? one : { ...one, topic: "" });
-      return { results: await broker.measurements.probe.lagsOf(asked) };
+      const { partitions, traffic, measurements: { probe } } = broker;
+      const lags = await probe.lagsOf(asked);
+      const seesSizes = access.sees("cluster");
+      const results = asked.map(({ topic, partition }, at) => {
+        const led = partitions.get(topic, partition);
+        if (led === undefined) return lags[at];
+        const extent = probe.extentOf(led);
+        const rates = traffic.ratesOf(topic, partition);
+        return {
+          ...lags[at],
+          logStartOffset: extent?.logStartOffset ?? -1,
+          highWatermark: extent?.highWatermark ?? -1,
+          sizeBytes: seesSizes ? extent?.sizeBytes ?? -1 : -1,
+          bytesInPerSecond: Math.ceil(rates?.bytesInPerSecond ?? 0),
+          bytesOutPerSecond: Math.ceil(rates?.bytesOutPerSecond ?? 0),
+        };
+      });
+      return { results };
+    },
+  };
+}
+
+/** Serves DescribeClients. It names only topics that the caller may describe. */
+export function describeClientsHandler(
+  broker: Broker,
+): CheckingHandler<ValueOf<typeof describeClientsRequest>, InputOf<typeof describeClientsResponse>> {
+  return {
+    request: describeClientsRequest,
+    response: describeClientsResponse,
+    largeReplies: true,
+    isListedFor: isKaasTool,
+    handle({ topic }, _context, access) {
+      if (topic !== null && !access.allows("Describe", "topic", topic)) return { clients: [] };
+      const isVisible = (name: string): boolean => access.sees("topic", name);
+      return { clients: broker.clients.list(topic).map((one) => ({ ...one, topics: one.topics.filter(isVisible) })) };
     },
   };
 }

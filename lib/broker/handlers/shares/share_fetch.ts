@@ -139,7 +139,9 @@ class ShareFetchOperation {
         }));
       }
       const topic = broker.topics.readable.getById(one.topicId);
-      if (topic && one.share) broker.traffic.of(topic.name).fetched(part.errorCode, part.records.length);
+      if (!topic || !one.share) continue;
+      broker.traffic.of(topic.name).fetched(part.partition, part.errorCode, part.records.length);
+      broker.clients.used(context, topic.name, 0, part.records.length);
     }
     context.throttle(broker.quotas.delivered(context, this.#bytes));
     const acquisitionLockTimeoutMs = broker.shares.rulesOf(this.request.groupId!).lockMs;

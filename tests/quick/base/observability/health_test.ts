@@ -117,7 +117,7 @@ Deno.test("A recently lost session or a slow folder is a problem; a stalled part
   const GIB = 2 ** 30;
   const withFree = (total: number, free: number, reserve = 1) =>
     problems({}, { totalBytes: total * GIB, freeBytes: free * GIB, reserveBytes: reserve * GIB });
-  assert.equal(withFree(20, 3), "false data folder d is nearly full: producers are refused after 2048 MiB more");
+  assert.match(withFree(20, 3), /^false data folder d is nearly full: .* refused after 2048 MiB more; enlarge/);
   assert.deepEqual([withFree(20, 5), withFree(1000, 60)], ["", ""]);
   for (const text of [withFree(1000, 50), withFree(1000, 230, 200)]) assert.match(text, /is nearly full/);
   assert.match(problems({}, { isFull: true }), /^true data folder d is full: enlarge the volume/);

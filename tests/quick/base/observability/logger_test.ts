@@ -26,7 +26,9 @@ Deno.test("A JSON log line holds time, level, message and the fields", () => {
 Deno.test("A text log line has key=value fields, and quotes values that are empty or contain spaces", () => {
   const { lines, logger } = recorder({ format: "text" });
   logger.info("started", { port: 9092, name: "a b", path: "/data", empty: "", list: [1, 2] });
-  assert.deepEqual(lines, ['03:04:05.006 INFO  started  port=9092 name="a b" path=/data empty="" list=[1,2]\n']);
+  assert.deepEqual(lines, [
+    '2026-01-02T03:04:05.006Z INFO  started  port=9092 name="a b" path=/data empty="" list=[1,2]\n',
+  ]);
 });
 
 Deno.test("Levels below the logger's are not written", () => {

@@ -31,7 +31,7 @@ Deno.test("A partition's status has its state, the time of the last transition a
   assert.deepEqual(seen(), ["opening", 2000]);
   await opening;
   assert.deepEqual(seen(), ["leading", 2000]);
-  assert.equal(partition.status.why, "the takeover has read 0 bytes");
+  assert.equal(partition.status.why, "it is assigned to this broker");
   clock.advance(1000);
   const closing = partition.relinquish();
   assert.deepEqual(seen(), ["relinquishing", 3000]);

@@ -80,6 +80,7 @@ export const API_ROWS: Readonly<Record<string, Rows>> = {
     },
   ],
   DescribeLag: [{ input: { positions: [{ topic: "orders" }] }, reads: [READ.topic("orders")], shows: /"lag":\d/ }],
+  DescribeClients: [{ reads: [READ.cluster()], shows: /"clientId"/ }],
   DescribeHealth: [{ input: { includePartitions: true }, reads: [READ.brokerSettings()] }],
   DrainBroker: [{ input: { nodeId: 0, action: "status" }, ...movesPartitions }],
   Rebalance: [{ input: { dryRun: true }, ...movesPartitions }],
@@ -217,6 +218,7 @@ export const CONSOLE_ROWS: Readonly<Record<keyof Operations, readonly Row[]>> = 
     { ...copies("web-restored", "orders", { backup: "none", settings }, configures("web-restored")), fails: /none/ },
   ],
 
+  clients: [{ reads: [READ.cluster()], shows: /"clientId"/ }],
   transactions: [{ reads: [READ.transaction("payer")], shows: /payer/ }],
   hangingTransactions: [{ input: { olderThanMs: 0 }, given: [READ.topic("orders")], reads: [READ.records("orders")] }],
   // The marker is written by WriteTxnMarkers, which is compared with Kafka's.

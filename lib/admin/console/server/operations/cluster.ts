@@ -11,11 +11,13 @@ import { brokerIdOf } from "../../../../cluster/membership/worker_ids.ts";
 import type { ClusterClient } from "../../../../network/client/cluster_client.ts";
 import { planDrain, planDrainCancellation, planForgetting } from "../../../operations/changes/drain.ts";
 import { planRebalance } from "../../../operations/changes/rebalance.ts";
+import { listClients } from "../../../operations/clients.ts";
 import { clusterHealth } from "../../../operations/health.ts";
 import { servedBrokers, servedPlacement } from "../../../operations/served_cluster.ts";
+import { nullIfUnknown } from "../../../operations/status.ts";
 import type { Cluster, Volume } from "../../api.ts";
 import type { ConsoleUser } from "../console_user.ts";
-import { nullIfUnknown, totalRates } from "../measurements.ts";
+import { totalRates } from "../measurements.ts";
 import { byName, change, describeCluster, index, query } from "./operation.ts";
 
 const params = { by: z.enum(["count", "load"]).optional(), release: z.boolean() };
@@ -113,6 +115,7 @@ export const cluster = {
   }),
   cluster: query({}, picture),
   health: query({}, (_, client) => clusterHealth(client)),
+  clients: query({}, (_, client) => listClients(client, null)),
   forgetBroker: change({ nodeId: index }, (params, client) => planForgetting(client, params)),
   volume: query({}, volume),
   drain: change({ nodeId: index }, (params, client) => planDrain(servedPlacement(client), params)),

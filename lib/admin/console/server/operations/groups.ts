@@ -4,12 +4,12 @@ import * as z from "zod";
 import { type ClusterClient } from "../../../../network/client/cluster_client.ts";
 import { LATEST, offsetsAt } from "../../../../network/client/offsets.ts";
 import { planGroupDeletion, planReset } from "../../../operations/changes/groups.ts";
+import { totalLag } from "../../../operations/group_progress.ts";
 import { type GroupReport, groupReport } from "../../../operations/group_report.ts";
 import { listGroups } from "../../../operations/groups.ts";
 import { existingTopics, partitionsOf } from "../../../operations/partitions.ts";
-import { brokerStatus } from "../../../operations/status.ts";
+import { brokerStatus, nullIfUnknown } from "../../../operations/status.ts";
 import { type TopicPartition } from "../../api.ts";
-import { nullIfUnknown } from "../measurements.ts";
 import { change, list, offset, query, text } from "./operation.ts";
 
 const target = z.discriminatedUnion("kind", [
@@ -19,20 +19,6 @@ const target = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("time"), ms: offset }),
   z.object({ kind: z.literal("offsets"), offsets: list(offset) }),
 ]);
-
-/**
- * A group is as far behind as its slowest partition. The totals are unknown if the lag of a partition is, since its
- * backlog is largest just when it has no leader.
- */
-function totals(committed: readonly { lag: number | null; lagSeconds: number | null }[]) {
-  const lags = committed.flatMap(({ lag }) => lag ?? []);
-  const times = committed.flatMap(({ lagSeconds }) => lagSeconds ?? []);
-  const isKnown = lags.length === committed.length;
-  return {
-    lag: isKnown && lags.length > 0 ? lags.reduce((a, b) => a + b) : null,
-    lagSeconds: isKnown && times.length > 0 ? times.reduce((a, b) => Math.max(a, b)) : null,
-  };
-}
 
 function topicsOf(partitions: readonly { topic: string }[]): string[] {
   return [...new Set(partitions.map(({ topic }) => topic))];
@@ -58,20 +44,21 @@ export const groups = {
         lag: nullIfUnknown(lag),
         lagSeconds: nullIfUnknown(lagMs / 1000),
       }));
-      return { name, type, state, topics: topicsOf(partitions), ...totals(lags) };
+      return { name, type, state, topics: topicsOf(partitions), ...totalLag(lags) };
     });
   }),
   group: query({ group: text }, async ({ group: name }, client) => {
-    const { type, state, members, offsets } = await groupReport(client, name);
+    const { type, state, members, offsets, progress } = await groupReport(client, name);
     return {
       name,
       type,
       state,
       members,
+      progress,
       blocked: await blockedPartitions(client, offsets),
       topics: topicsOf(offsets),
       // A null lag means a deleted partition or no commit: a missing leader would have failed the report.
-      ...totals(offsets.filter(({ lag }) => lag !== null)),
+      ...totalLag(offsets.filter(({ lag }) => lag !== null)),
       offsets: offsets.map(({ currentOffset, logEndOffset: end, ...rest }) => ({
         ...rest,
         end,

@@ -14,9 +14,10 @@ import { planSettings } from "../../../operations/changes/settings.ts";
 import { planTopicAlteration, planTopicCreation, planTopicDeletion } from "../../../operations/changes/topics.ts";
 import { describeConfigs, ResourceType } from "../../../operations/configs.ts";
 import { requireSuccess } from "../../../operations/jobs.ts";
+import { nullIfUnknown } from "../../../operations/status.ts";
 import type { Retention, Topic } from "../../api.ts";
 import type { ConsoleUser } from "../console_user.ts";
-import { nullIfUnknown, totalRates } from "../measurements.ts";
+import { totalRates } from "../measurements.ts";
 import { byName, change, index, list, query, rightsOf, text, textsByName, topicPartition } from "./operation.ts";
 
 const owner = { kind: z.enum(["topic", "broker"]), name: text };

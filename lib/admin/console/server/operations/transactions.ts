@@ -3,8 +3,8 @@
 import { ClusterClient } from "../../../../network/client/cluster_client.ts";
 import { planAbort, planHangingAbort } from "../../../operations/changes/transactions.ts";
 import { findHangingTransactions } from "../../../operations/hanging_transactions.ts";
-import { nullIfUnreachable } from "../../../operations/health.ts";
 import { partitionsOf } from "../../../operations/partitions.ts";
+import { nullIfUnreachable } from "../../../operations/status.ts";
 import { describeTransaction, listTransactions } from "../../../operations/transactions.ts";
 import type { Transaction } from "../../api.ts";
 import { change, offset, query, text, topicPartition } from "./operation.ts";

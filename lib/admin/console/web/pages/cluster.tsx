@@ -180,8 +180,8 @@ function Rebalance() {
 export function BrokerPage({ nodeId }: { nodeId: string }) {
   const answer = useQuery("health", {});
   const { rights } = useAccount();
-  const isOwn = (one: { nodeId: number | null }) => `${one.nodeId}` === nodeId;
-  const broker = answer.data?.brokers.find(isOwn);
+  const isOwn = (one: { nodeIds: number[] }) => one.nodeIds.some((id) => `${id}` === nodeId);
+  const broker = answer.data?.brokers.find((one) => `${one.nodeId}` === nodeId);
   return (
     <Page title={`Broker ${nodeId}`} parent="Cluster" note={broker?.addresses.join(" ")}>
       <Loaded answer={answer}>

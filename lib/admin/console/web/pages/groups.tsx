@@ -113,7 +113,15 @@ function GroupDetails({ group }: { group: Group }) {
   );
   return (
     <>
-      <Figures of={{ State: state, Members: count(members.length), Lag: count(lag), Behind: seconds(lagSeconds) }} />
+      <Figures
+        of={{
+          State: state,
+          Members: count(members.length),
+          Lag: count(lag),
+          Behind: seconds(lagSeconds),
+          Progress: group.progress ?? "–",
+        }}
+      />
       {group.blocked.length > 0 && (
         <p class="card warn">
           An <a href={link("transactions")}>open transaction</a> holds back read_committed consumers in{" "}

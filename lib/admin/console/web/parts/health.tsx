@@ -30,7 +30,7 @@ export function Verdict({ subject, reasons, warnings }: { subject: string } & Pi
           name="recent warnings"
           rows={warnings}
           pageSize={3}
-          keyOf={(one) => `${one.nodeId} ${one.atMs} ${one.message}`}
+          keyOf={(one) => `${one.atMs} ${one.message}`}
           columns={[
             {
               title: "Recent warnings",
@@ -43,7 +43,7 @@ export function Verdict({ subject, reasons, warnings }: { subject: string } & Pi
                 </details>
               ),
             },
-            { title: "Reported by", value: (one) => one.nodeId, format: String },
+            { title: "Reported by", value: (one) => one.nodeIds.join(", ") },
             { title: "Times", value: (one) => one.count, format: count, class: "wide" },
             { title: "Last", value: (one) => one.atMs, show: (one) => dateTime(one.atMs, 0, 19), class: "wide tight" },
           ]}

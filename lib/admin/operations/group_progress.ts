@@ -1,0 +1,99 @@
+/** Tells how far groups are behind, and whether they are getting anywhere. */
+
+import { mapLimited } from "../../base/async/map_limited.ts";
+import type { Int64 } from "../../base/int64.ts";
+import type { TopicPartition } from "../../base/topic_partition.ts";
+import type { ClusterClient } from "../../network/client/cluster_client.ts";
+import { partitionKey } from "../../partition_state.ts";
+import { committedOffsets, type ListedGroup } from "./groups.ts";
+import { type SharePosition, sharePositions } from "./queues/share_offsets.ts";
+import { brokerStatus, nullIfUnreachable, type PartitionUsage, probePartitions } from "./status.ts";
+import { sumIfKnown } from "./topic_usage.ts";
+
+/** Longer than any common interval between commits: Kafka Streams has 30 s, and Kafka Connect 60 s. */
+const PATIENCE_SECONDS = 90;
+const ASKED_AT_ONCE = 16;
+
+/**
+ * - `behind`: records wait, but not yet for long.
+ * - `slow`: records have waited for long, though the offsets move.
+ * - `stuck`: a record has waited for long, and the offset before it does not move.
+ * - `stopped`: the same in a group without members.
+ */
+export type Progress = "caught up" | "behind" | "slow" | "stuck" | "stopped";
+
+/** Unknown values are null. */
+export interface Lag {
+  readonly lag: number | null;
+  /** The age of the first record that the group has not consumed. */
+  readonly lagSeconds: number | null;
+  /** For how long the offset has not moved, where there is lag. Not known of share groups. */
+  readonly stillSeconds: number | null;
+}
+
+type Position = TopicPartition & { readonly offset: Int64 } & Partial<Pick<SharePosition, "lag" | "backlog">>;
+export type MeasuredPosition = Omit<Position, "lag"> & PartitionUsage & Lag;
+type Group = Pick<ListedGroup, "groupId" | "type">;
+
+/** Returns each group's offsets with their lag. @throws {BrokerRefusal | CommandFailure} */
+export async function measuredPositions(
+  client: ClusterClient,
+  groups: readonly Group[],
+): Promise<MeasuredPosition[][]> {
+  const positions: Position[][] = await mapLimited(
+    groups,
+    ASKED_AT_ONCE,
+    ({ groupId, type }): Promise<Position[]> => (type === "share" ? sharePositions : committedOffsets)(client, groupId),
+  );
+  const probed = (await probePartitions(client, positions.flat())).values();
+  const lags = positions.map((own) =>
+    own.map((one) => {
+      const usage = probed.next().value!;
+      return { ...one, ...usage, lag: one.lag ?? usage.lag };
+    })
+  );
+  const lagging = groups.filter((_, at) => lags[at].some(({ lag }) => lag)).map(({ groupId }) => groupId);
+  const still = await stillSecondsOf(client, lagging);
+  return groups.map(({ groupId }, at) =>
+    lags[at].map((one) => ({
+      ...one,
+      stillSeconds: one.lag ? still.get(groupId)?.get(partitionKey(one)) ?? null : null,
+    }))
+  );
+}
+
+/** Returns the seconds by group and partition. Only a group's coordinator answers for it. */
+async function stillSecondsOf(client: ClusterClient, stillOf: string[]): Promise<Map<string, Map<string, number>>> {
+  const nodeIds = stillOf.length === 0 ? [] : await client.nodeIds();
+  const statuses = await Promise.all(nodeIds.map((id) => nullIfUnreachable(brokerStatus(client, id, { stillOf }))));
+  return new Map(
+    statuses.flatMap((status) => status?.still ?? []).map((
+      { groupId, partitions },
+    ) => [groupId, new Map(partitions.map((one) => [partitionKey(one), one.stillMs / 1000]))]),
+  );
+}
+
+/**
+ * A group is as far behind as its slowest partition. The totals are unknown if the lag of a partition is, since its
+ * backlog is largest just when it has no leader.
+ */
+export function totalLag(partitions: readonly Omit<Lag, "stillSeconds">[]): Omit<Lag, "stillSeconds"> {
+  const lag = sumIfKnown(partitions.map(({ lag }) => lag));
+  const times = partitions.map(({ lagSeconds }) => lagSeconds);
+  return { lag, lagSeconds: sumIfKnown(times) === null ? null : (times as number[]).reduce((a, b) => Math.max(a, b)) };
+}
+
+/** Judges a group by its worst partition. Returns null if that cannot be told. */
+export function progressOf(state: string, partitions: readonly Lag[]): Progress | null {
+  const waiting = partitions.filter(({ lag, lagSeconds }) => lag && (lagSeconds ?? 0) >= PATIENCE_SECONDS);
+  const isEmpty = state === "Empty";
+  if (waiting.some(({ stillSeconds }) => stillSeconds === null ? isEmpty : stillSeconds >= PATIENCE_SECONDS)) {
+    return isEmpty ? "stopped" : "stuck";
+  }
+  const { lag, lagSeconds } = totalLag(partitions);
+  if (lag === null) return null;
+  // An offset before nothing but transaction markers has lag, but no record that waits.
+  if (lag === 0 || lagSeconds === 0) return "caught up";
+  const hasMoved = ({ stillSeconds }: Lag): boolean => stillSeconds !== null;
+  return waiting.length > 0 && waiting.every(hasMoved) ? "slow" : "behind";
+}

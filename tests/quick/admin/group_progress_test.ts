@@ -1,0 +1,21 @@
+import assert from "node:assert/strict";
+import { progressOf } from "../../../lib/admin/operations/group_progress.ts";
+
+const lag = (lag, lagSeconds, stillSeconds) => ({ lag, lagSeconds, stillSeconds });
+
+Deno.test("A group is judged by its worst partition, and not at all where that is unknown", () => {
+  const done = lag(0, 0, null);
+  const cases = [
+    ["Stable", [done], "caught up"],
+    ["Stable", [lag(1, 0, 3600)], "caught up"],
+    // A record has just arrived in a partition that was idle.
+    ["Stable", [lag(1, 2, 3600)], "behind"],
+    ["Stable", [done, lag(9, 600, 5)], "slow"],
+    ["Stable", [lag(9, 600, 5), lag(1, 600, 600), lag(null, null, null)], "stuck"],
+    ["Empty", [lag(1, 600, 600)], "stopped"],
+    ["Stable", [lag(1, 600, null)], "behind"],
+    ["Stable", [done, lag(null, null, null)], null],
+    ["Stable", [], null],
+  ];
+  for (const [state, partitions, expected] of cases) assert.equal(progressOf(state, partitions), expected);
+});
