@@ -25,7 +25,12 @@ const MAX_PARTITION = 2 ** 31 - 1;
 /** Reads rows of `TOPIC,PARTITION,OFFSET`, also as spreadsheets save them. @throws {UsageError} */
 export async function readOffsetFile(context: Files, path: string): Promise<PartitionOffset[]> {
   const rows = await rowsOf(path, await textOf(context, path));
-  const first = rows.findIndex(({ cells }) => cells.some((cell) => /^-?\d+$/.test(cell)));
+  const hasNumber = ({ cells }: Row): boolean => cells.some((cell) => /^-?\d+$/.test(cell));
+  // A row that begins like those with numbers is no title, however it goes on.
+  const topics = new Set(rows.filter(hasNumber).map(({ cells }) => cells[0]));
+  const first = rows.findIndex((row) =>
+    hasNumber(row) || (topics.has(row.cells[0]) && row.cells.length > 1 && row.cells.filter(isColumnName).length < 2)
+  );
   if (first < 0) throw refusal(path, "holds no offsets, expected lines such as orders,0,42");
   const header = rows.slice(0, first).findLast(({ cells }) => cells.filter(isColumnName).length > 1);
   const columns = header ? columnsOf(path, header) : [0, 1, 2];

@@ -3,7 +3,7 @@
 import { parseDurationMs } from "./units.ts";
 
 const DATE_AND_TIME =
-  /^(\d{4}-\d\d-\d\d)(?:(?:t| +)(\d\d?)(:\d\d(?::\d\d(?:[.,]\d+)?)?) *(z|utc|gmt)?(?:([+-]\d\d):?(\d\d)?)?)?$/;
+  /^(\d{4}-\d\d-\d\d)(?:(?:t| +)(\d\d?)(:\d\d(?::\d\d(?:[.,]\d+)?)?) *(z|utc|gmt)?(?:([+-])(\d\d?):?(\d\d)?)?)?$/;
 const DAY_MS = 86_400_000;
 
 /**
@@ -25,13 +25,13 @@ function timeOf(text: string, nowMs: number, timeZone: string | undefined): numb
   }
   // A number of 9 to 11 digits is more likely in seconds, and one of over 14 in a finer unit.
   if (text.startsWith("@")) return /^@(\d{1,8}|\d{12,14})$/.test(text) ? Number(text.slice(1)) : NaN;
-  const [, day, hour, rest, utc, zoneHours, zoneMinutes = "00"] = DATE_AND_TIME.exec(text) ?? [];
+  const [, day, hour, rest, utc, sign, zoneHours, zoneMinutes = "00"] = DATE_AND_TIME.exec(text) ?? [];
   if (day === undefined) return nowMs - parseDurationMs(text.replace(/^-| ago$/g, ""));
   // Date would take 30 February for a day in March.
   if (!new Date(day).toJSON()?.startsWith(day)) return NaN;
   if (hour === undefined) return startOfDay(Date.parse(day), timeZone);
   const iso = `${day}T${hour.padStart(2, "0")}${rest.replace(",", ".")}`;
-  if (zoneHours !== undefined) return Date.parse(`${iso}${zoneHours}:${zoneMinutes}`);
+  if (zoneHours !== undefined) return Date.parse(`${iso}${sign}${zoneHours.padStart(2, "0")}:${zoneMinutes}`);
   const shownMs = Date.parse(`${iso}Z`);
   if (utc !== undefined || Number.isNaN(shownMs)) return shownMs;
   const instants = instantsShowing(shownMs, timeZone);

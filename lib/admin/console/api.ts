@@ -308,6 +308,8 @@ export interface Search {
   timeZone?: string | undefined;
   /** The most messages that this step returns. */
   limit: number;
+  /** That of the first step. The offsets of a search mean nothing in another topic of the same name. */
+  topicId?: string | undefined;
   /** Continues a search. */
   rest?: OffsetRange[] | undefined;
   /** For `live`: the scope of the last search, after which this one begins. It returns the newest messages first. */
@@ -317,6 +319,7 @@ export interface Search {
 }
 
 export interface SearchStep {
+  topicId?: string;
   messages: Message[];
   /** How many records this step has searched, and how many of those name a schema but could not be decoded. */
   searched: number;

@@ -168,7 +168,12 @@ export async function alterQuotas(
 ) {
   const entity = Object.entries(holder).map(([entityType, entityName]) => ({ entityType, entityName }));
   const ops = Array.from(changes, ([key, text]) => {
-    const value = text === null ? 0 : Number(withoutUnit(key, text.replace(/\/s$/, "")));
+    if (/^[1-9]\d{0,2}\.\d{3}$/.test(text ?? "")) {
+      throw new CommandFailure(`${key}: ${text} is ambiguous; write it without a thousands separator`);
+    }
+    const value = text === null
+      ? 0
+      : Number(withoutUnit(key, text.replace(/percentage$/.test(key) ? / ?%$/ : /\/s$/, "")));
     if (Number.isNaN(value)) throw new CommandFailure(`${key}: ${JSON.stringify(text)} is not a number`);
     return { key, value, remove: text === null };
   });

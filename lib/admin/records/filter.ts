@@ -91,13 +91,40 @@ function isWord(node: Node): node is Node & { type: "Literal"; value: string } {
   return node.type === "Literal" && typeof node.value === "string" && Number.isNaN(numberOf(node.value));
 }
 
+function isLogical(node: Node): node is Node & { type: "BinaryExpression" } {
+  return node.type === "BinaryExpression" && (node.operator === "&&" || node.operator === "||");
+}
+
+function isComparison(node: Node): boolean {
+  return node.type === "BinaryExpression" && !isLogical(node);
+}
+
+/** In `key == "a" || "b"`, the last part would be true of every record. */
+function requireConditions(node: Node): void {
+  if (isLogical(node)) [node.left, node.right].forEach(requireConditions);
+  else if (node.type === "UnaryExpression") requireConditions(node.argument);
+  else if (node.type === "Literal" && typeof node.value !== "boolean") {
+    throw new Error(`${node.raw} is no condition; compare it with a field, as in key == ${node.raw}`);
+  }
+}
+
 /** Text that is no number would silently compare as false with a number, so it is read as a time, or refused. */
 function operand(node: Node, other: Node, timeOf: TimeParser): Term {
-  if (!isWord(node)) return compile(node, timeOf);
   const name = other.type === "Identifier" ? other.name : "";
+  if (name === "timestamp" && node.type === "Literal" && /^\d{9,11}$/.test(String(node.value))) {
+    throw new Error(`${node.raw} seems to be in seconds, but timestamp is in milliseconds`);
+  }
+  if (isComparison(node) && !isComparison(other) && !(other.type === "Literal" && typeof other.value === "boolean")) {
+    throw new Error("comparisons cannot be chained; join them with &&");
+  }
+  if (!isWord(node)) return compile(node, timeOf);
   if (name === "partition" || name === "offset") throw new Error(`${name} is a number, and ${node.raw} is not`);
   const value = name === "timestamp" ? timeOf(node.value) : node.value;
-  if (Number.isNaN(value)) throw new Error(`${node.raw} is no time; write one such as "2026-01-31 12:00" or "2h ago"`);
+  if (Number.isNaN(value)) {
+    throw new Error(
+      `${node.raw} is no time, or an ambiguous one; write one such as "2026-01-31 12:00 +0100" or "2h ago"`,
+    );
+  }
   return () => value;
 }
 
@@ -124,7 +151,7 @@ function compile(node: Node, timeOf: TimeParser): Term {
   }
   if (node.type === "BinaryExpression" && node.operator in operators) {
     const { operator, left, right } = node;
-    const [ofLeft, ofRight] = operator === "contains"
+    const [ofLeft, ofRight] = operator === "contains" || isLogical(node)
       ? [compile(left, timeOf), compile(right, timeOf)]
       : [operand(left, right, timeOf), operand(right, left, timeOf)];
     const text = /[<>]/.test(operator) && [left, right].find(isWord);
@@ -145,10 +172,15 @@ export type RecordFilter = (record: DecodedRecord) => boolean;
 /** @throws {CommandFailure} for an invalid expression */
 export function expressionFilter(expression: string, timeOf: TimeParser): RecordFilter {
   try {
-    const term = compile(jsep(expression), timeOf);
+    const root = jsep(expression);
+    const term = compile(root, timeOf);
+    requireConditions(root);
     return (record) => Boolean(term(record));
   } catch (error) {
-    throw new CommandFailure(`invalid expression: ${(error as Error).message}`);
+    const { message } = error as Error;
+    throw new CommandFailure(
+      `invalid expression: ${message}${message.includes('Unexpected "="') ? "; compare with ==" : ""}`,
+    );
   }
 }
 

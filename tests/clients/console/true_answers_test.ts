@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { WireClient } from "../../support/brokers/wire_broker.ts";
 import { RawClient } from "../../support/clients/raw_client.ts";
 import { succeeds, transactionalAt } from "../../support/clients/wire_transactions.ts";
+import { adminText } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { browserTest } from "./browser.ts";
 import { orders, startServed } from "./served.ts";
@@ -143,6 +144,23 @@ async function sixTabs(tab, broker) {
   assert.equal((await broker.search({ topic: "ticks" })).messages[0].headers[0][1].text, "b");
 }
 
+async function replacedTopic(tab, broker) {
+  await adminText("topics create brief", broker);
+  await tab.page.goto(`${broker.url}/#/topics/brief?from=live`);
+  await tab.sees("Waiting for new messages");
+  await adminText("topics delete brief --yes", broker);
+  await adminText("topics create brief", broker);
+  await tab.sees("has been replaced");
+  const change = { kind: "topic", name: "brief", setting: "retention.ms", value: "7" };
+  const { body } = await broker.call("alterSetting/preview", change);
+  assert.deepEqual(body.effects, ["Records older than 7 milliseconds are deleted for good."]);
+}
+
+async function clients(tab) {
+  await tab.go("Clients");
+  await tab.sees("kaas-console");
+}
+
 async function frozen(tab, broker) {
   await tab.go("Cluster");
   await tab.sees("The cluster is");
@@ -174,5 +192,7 @@ browserTest("The console's answers are true", async (tab, t) => {
   await t.step("a deletion takes only what it has shown", () => deletions(tab, broker));
   await t.step("the viewer follows the table, and times are those of the browser", () => viewer(tab, broker));
   await t.step("six tabs that follow a topic hold up nothing", () => sixTabs(tab, broker));
+  await t.step("Live notices a replaced topic, and a retention is spelled out", () => replacedTopic(tab, broker));
+  await t.step("the clients are listed", () => clients(tab));
   await t.step("a frozen broker is reported, and an outcome outlasts its dialog", () => frozen(tab, broker));
 });

@@ -76,3 +76,19 @@ Deno.test("A timestamp is compared with a time in the given zone, and text that 
   const value = new Content(Buffer.from('{"created":5}'));
   assert.throws(() => matches('value.created > "2027-01-05"', { value }), /compared with a number/);
 });
+
+Deno.test("An expression that would silently mean something else is refused", () => {
+  const refusals = {
+    "10 < value.total < 20": /cannot be chained/,
+    'key == "k1" || "k2"': /"k2" is no condition/,
+    "value.total == 1 || 2": /2 is no condition/,
+    "timestamp > 1799185000": /in seconds/,
+    "value.total = 5": /compare with ==/,
+  };
+  for (const [expression, message] of Object.entries(refusals)) assert.throws(() => matches(expression, {}), message);
+  for (
+    const expression of ["(value.n || 0) < 5", "(offset < 1) == true", 'timestamp == "2027-01-05 13:00:00.000 GMT+1"']
+  ) {
+    assert.ok(matches(expression, {}), expression);
+  }
+});

@@ -150,6 +150,18 @@ const STEPS = [
     acl({ type: "group", operation: "Write" }),
     /group has no operation Write/,
   ],
+  [
+    "acls deny user:bob --topic t --read",
+    "createAcls",
+    acl({ principal: "User:user:bob", permission: "Deny" }),
+    /plain name/,
+  ],
+  [
+    "quotas alter --user bob --set producer_byte_rate=1.000",
+    "alterQuota",
+    quota({ user: "bob" }, "1.000"),
+    /ambiguous/,
+  ],
   ["acls remove bob --topic t --read", "deleteAcl", acl().acls[0], /removed 1 ACL/],
   ["acls remove bob --topic t --read", "deleteAcl", acl().acls[0], /no ACL matches/],
   [

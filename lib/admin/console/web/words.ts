@@ -39,7 +39,7 @@ export function counted(value: number, noun: string): string {
   return `${count(value)} ${noun}${value === 1 ? "" : "s"}`;
 }
 
-const zones = new Intl.DateTimeFormat("en", { timeZoneName: "short" });
+const zones = new Intl.DateTimeFormat("en", { timeZoneName: "shortOffset" });
 
 /** Local time with its zone, as `2026-01-31 12:00:00.000 GMT+1`, or as a slice of that time. */
 export function dateTime(ms: number, start?: number, end?: number): string {

@@ -15,7 +15,7 @@ import {
 } from "../../../security/authorization/acl.ts";
 import { aclLines, type AclSource } from "../acls.ts";
 import { type Caller, refuseLockout } from "./lockout.ts";
-import { nameProblem } from "./names.ts";
+import { nameProblem, unknownUserWarnings } from "./names.ts";
 import type { Plan } from "./plan.ts";
 
 /** The ACLs of a running cluster, or without `caller` those on a volume. */
@@ -33,7 +33,18 @@ export async function planAclCreation({ source, caller }: AclTarget, params: Acl
   if (caller && acls.some(({ type }) => type === "cluster")) {
     await refuseLockout(caller, { acls: (present) => [...present, ...acls] });
   }
-  return { run: () => source.create(acls).then(() => ({ result: acls, lines: aclLines(acls) })) };
+  // The subject of a certificate is no user with a password.
+  const users = acls.flatMap(({ principal }) => /^User:(?!\*$|ANONYMOUS$)([^=]+)$/.exec(principal)?.[1] ?? []);
+  return {
+    async run() {
+      await source.create(acls);
+      return {
+        result: acls,
+        lines: aclLines(acls),
+        warnings: caller ? await unknownUserWarnings(caller.client, users) : [],
+      };
+    },
+  };
 }
 
 /**
@@ -60,10 +71,10 @@ function neverMatches({ principal, host, type, name, patternType }: Acl): string
   if (host !== WILDCARD && parseRange(host) === null) {
     return `the host ${JSON.stringify(host)} is not an IP address or a CIDR range`;
   }
-  const userProblem = principal === EVERY_USER ? null : nameProblem("user", principal.replace(/^\w+:/, ""));
+  const userProblem = principal === EVERY_USER ? null : nameProblem("user", principal.replace(/^[A-Z]\w*:/, ""));
   if (userProblem !== null || (name === WILDCARD && patternType === "literal")) return userProblem;
   if (name.includes(WILDCARD)) {
-    return "* is a wildcard only on its own; to match names by prefix, give the prefix without it, and --prefix";
+    return "* is a wildcard only on its own; to match names by prefix, give the prefix without it, as a prefix pattern (--prefix)";
   }
   if (type === "topic" && !/^[\w.-]+$/.test(name)) return `no topic can have the name ${JSON.stringify(name)}`;
   return nameProblem("name", name);

@@ -8,7 +8,6 @@ import { ErrorCode } from "../../../base/errors.ts";
 import { tableLines } from "../../../base/text_table.ts";
 import { activeGroupsText } from "../../../broker/backup/snapshots/active_groups.ts";
 import type { CloneReport } from "../../../broker/backup/snapshots/topic_recovery.ts";
-import { BrokerRefusal } from "../../../network/client/broker_refusal.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
 import { restoreBackedUpTopic } from "../backup.ts";
 import { restoreLines, retentionLines } from "../restore_text.ts";
@@ -49,14 +48,17 @@ export async function planUndeletion(client: ClusterClient, params: Undeletion):
     const lines = deletedTopicLines(found);
     throw new CommandFailure([`several deleted topics are named ${topic}: choose one with --id`, ...lines].join("\n"));
   }
+  const isTaken = !replaces && (await client.metadata([newName])).topics[0].errorCode === ErrorCode.NONE;
+  if (isTaken) {
+    throw new CommandFailure(
+      `topic ${newName} already exists: choose another name (--as NAME), or delete it first (--replace)`,
+    );
+  }
   const order = { topic, topicId: found[0].topicId, newName, replaces, configs: configsOf(params.settings) };
   return {
     effects: [`${topic} comes back with its records, its settings and its groups' offsets.`, LIFTED_RETENTION],
     async run(progress) {
-      const result = await undeleteTopic(client, order, progress).catch((error) => {
-        if (!(error instanceof BrokerRefusal && error.code === ErrorCode.TOPIC_ALREADY_EXISTS)) throw error;
-        throw new CommandFailure(`${error.message}: choose another name (--as NAME), or replace it (--replace)`);
-      });
+      const result = await undeleteTopic(client, order, progress);
       const left = counted(result.leftGroupCount ?? 0, "group");
       return {
         result,
@@ -108,7 +110,8 @@ export async function planCopy(client: ClusterClient, params: Copy): Promise<Pla
       const flags = omissionLines(result.lacks).length === 0 ? "--execute" : `--execute and ${ACCEPT_DATA_LOSS}`;
       const advice = validateOnly ? [`Nothing was changed. Add ${flags} to restore the topic.`] : [];
       const verdict = `Topic ${newName} ${validateOnly ? "can be" : "was"} restored`;
-      return { result, lines: [...restoreLines(verdict, result), ...advice] };
+      const deletion = replaced && !validateOnly ? [`The former ${topic} was deleted.`] : [];
+      return { result, lines: [...restoreLines(verdict, result), ...deletion, ...advice] };
     },
   };
 }

@@ -2,6 +2,7 @@
 
 import { UsageError } from "../../../base/command_errors.ts";
 import { parseAddress } from "../../../base/ip_address.ts";
+import { durationText, sizeText } from "../../../base/text_table.ts";
 import { withoutUnit } from "../../../base/units.ts";
 import { groupSettings } from "../../../config/group_config.ts";
 import { brokerSetting } from "../../../config/settings.ts";
@@ -18,8 +19,7 @@ import {
   resourceText,
   ResourceType,
 } from "../configs.ts";
-import { servedUsers } from "../users.ts";
-import { nameProblem } from "./names.ts";
+import { nameProblem, unknownUserWarnings } from "./names.ts";
 import { forEachItem, type Plan } from "./plan.ts";
 
 /** Values by name. Durations and sizes may have units. */
@@ -53,6 +53,7 @@ export async function planSettings(
     await alterConfigs(client, resource, changes, true);
   }
   return {
+    effects: [...changes].flatMap(([name, value]) => retentionEffect(name, value) ?? []),
     async run() {
       const { done, failures } = await forEachItem(resources, async (resource) => {
         if (!isDryRun) await alterConfigs(client, resource, changes, false);
@@ -62,6 +63,16 @@ export async function planSettings(
       return { result: done, lines, failures };
     },
   };
+}
+
+/** Spells a limit out, since a missing unit would otherwise pass unnoticed. */
+function retentionEffect(name: string, value: string | null): string | null {
+  const limit = Number(withoutUnit(name, value ?? "-1"));
+  if (!(limit >= 0)) return null;
+  if (/^(log\.)?retention\.ms$/.test(name)) return `Records older than ${durationText(limit)} are deleted for good.`;
+  return /^(log\.)?retention\.bytes$/.test(name)
+    ? `All but the newest ${sizeText(limit)} of each partition are deleted for good.`
+    : null;
 }
 
 /** A broker removes any name without a word, which would hide a typing error. */
@@ -117,15 +128,8 @@ export function planQuotas(client: ClusterClient, params: QuotaAlteration): Plan
       return {
         result,
         lines: quotaLines(result),
-        warnings: sets ? await unknownUserWarnings(client, holder.user) : [],
+        warnings: sets && holder.user ? await unknownUserWarnings(client, [holder.user]) : [],
       };
     },
   };
-}
-
-/** The name may still be right: users with a certificate or a token are not stored. */
-async function unknownUserWarnings(client: ClusterClient, user: string | null | undefined): Promise<string[]> {
-  const users = user ? await servedUsers(client).catch(() => null) : null;
-  const isUnknown = users !== null && users.mechanisms.size > 0 && !await users.has(user!);
-  return isUnknown ? [`No user with a password is named ${user}.`] : [];
 }

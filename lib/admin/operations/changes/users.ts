@@ -24,7 +24,7 @@ export async function planPassword(users: Users, params: PasswordChange): Promis
   if (await users.has(user) === isNew) {
     throw new CommandFailure(
       isNew
-        ? `user ${user} exists; change the password with kaas users set-password, or the permissions with kaas acls`
+        ? `user ${user} exists; set its password instead (kaas users set-password), or change its ACLs (kaas acls)`
         : `there is no user ${user}`,
     );
   }

@@ -2,8 +2,10 @@
 
 import * as z from "zod";
 import { systemClock, systemRandom } from "../../../../base/clock.ts";
+import { CommandFailure } from "../../../../base/command_errors.ts";
 import type { ClusterClient } from "../../../../network/client/cluster_client.ts";
 import { RecordWriter } from "../../../../network/client/record_writer.ts";
+import { existingTopics } from "../../../operations/partitions.ts";
 import { RegistryClient } from "../../../schemas/client.ts";
 import { RecordDecoder } from "../../../schemas/record_decoder.ts";
 import type { ConsoleUser } from "../console_user.ts";
@@ -21,6 +23,7 @@ const search = {
   filter: z.string().max(1000),
   timeZone: text.optional(),
   limit: z.int().min(1).max(5000),
+  topicId: text.optional(),
   rest: ranges,
   after: ranges,
   isDownload: z.boolean().optional(),
@@ -42,7 +45,13 @@ function sourceOf(client: ClusterClient, { home }: ConsoleUser): Source {
 }
 
 export const messages = {
-  search: query(search, (input, client, consoleUser) => searchStep(sourceOf(client, consoleUser), input)),
+  search: query(search, async (input, client, consoleUser) => {
+    const [{ topicId }] = await existingTopics(client, [input.topic]);
+    if (topicId !== (input.topicId ?? topicId)) {
+      throw new CommandFailure(`topic ${input.topic} has been replaced by another with this name; search again`);
+    }
+    return { ...await searchStep(sourceOf(client, consoleUser), input), topicId };
+  }),
   message: query(
     { ...topicPartition, offset },
     (input, client, consoleUser) => readMessage(sourceOf(client, consoleUser), input),

@@ -73,7 +73,7 @@ export function Messages({ topic, partitionCount }: { topic: string; partitionCo
         </p>
         <div class="row quiet">
           {isRunning && <button type="button" onClick={stop}>Stop</button>}
-          {scope && found.matches > 0 && <Downloads search={wanted} scope={scope} />}
+          {scope && found.matches > 0 && <Downloads search={wanted} scope={scope} topicId={found.topicId} />}
         </div>
       </div>
       <Omissions found={found} isFiltered={wanted.filter !== ""} />
@@ -152,7 +152,7 @@ function Omissions(
   );
 }
 
-function Downloads({ search, scope }: Pick<Download, "search" | "scope">) {
+function Downloads({ search, scope, topicId }: Pick<Download, "search" | "scope"> & Pick<Found, "topicId">) {
   const [saved, setSaved] = useState<number | null>(null);
   const running = useRef<AbortController | null>(null);
   useEffect(() => () => running.current?.abort(), [search]);
@@ -160,7 +160,7 @@ function Downloads({ search, scope }: Pick<Download, "search" | "scope">) {
     const run = () => {
       const { signal } = running.current = new AbortController();
       setSaved(0);
-      return saveMessages({ search, scope, format, signal, onProgress: setSaved })
+      return saveMessages({ search: { ...search, topicId }, scope, format, signal, onProgress: setSaved })
         .catch((error) => signal.aborted || Promise.reject(error)).finally(() => setSaved(null));
     };
     return <Form submit={label} isInline isDisabled={saved !== null} run={run} />;

@@ -24,7 +24,10 @@ const retentions: Record<string, Record<string, string>> = {
 };
 
 function creationOf({ topic, partitions, keep, settings }: Record<string, string>) {
-  return { topic, partitions: optional(partitions), settings: { ...retentions[keep], ...settingsOf(settings) } };
+  const others = settingsOf(settings);
+  const repeated = Object.keys(retentions[keep]).find((name) => Object.hasOwn(others, name));
+  if (repeated) throw new Error(`${repeated} is set by “Keep” too.`);
+  return { topic, partitions: optional(partitions), settings: { ...retentions[keep], ...others } };
 }
 
 function optional(text: string): number | undefined {

@@ -124,7 +124,12 @@ function NoticeCard({ title, outcome, dismiss }: Notice & { dismiss(): void }) {
 }
 
 function Lines({ lines }: { lines: readonly string[] }) {
-  return lines.length === 0 ? null : <pre class="lines" tabIndex={0}>{lines.join("\n")}</pre>;
+  // The row of a table must not wrap, or its values would stand under other titles.
+  const shown = lines.map((
+    line,
+    at,
+  ) => [at > 0 && "\n", <span key={at} class={line.includes("  ") ? "cells" : ""}>{line}</span>]);
+  return lines.length === 0 ? null : <pre class="lines" tabIndex={0}>{shown}</pre>;
 }
 
 function ActionForm({ action, run }: {

@@ -25,6 +25,7 @@ function BackupActions({ backups }: BackupStatus) {
       </Action>
       <Action
         label="Restore a topic"
+        isDangerous
         needs={needs}
         name="restoreBackedUpTopic"
         input={({ backup, topic, newName, settings, loss }) => ({
