@@ -23,6 +23,7 @@ Deno.test("readOffsetFile() refuses what is ambiguous, and names the line", asyn
     "orders;0;1,234": /f:1: expected TOPIC/,
     "orders,0,1.234": /f:1: expected TOPIC/,
     "orders,O,42\norders,1,7": /f:1: expected TOPIC/,
+    "orders,O,five\norders,1,7": /f:1: expected TOPIC/,
     "orders,0,9007199254740993": /f:1: expected TOPIC/,
     "topic,partition,offset,new offset\norders,0,1,2": /f:1: the header has 2 columns for the offset/,
     "topic,partition,offset": /holds no offsets/,
