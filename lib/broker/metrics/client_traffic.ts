@@ -75,7 +75,7 @@ export class ClientTraffic {
 
   /** Counts a request and its response. */
   answered(context: RequestContext, requestBytes: number, responseBytes: number, throttleMs: number): void {
-    if (context.principal.isBroker || context.connectionState.login?.isPending) return;
+    if (context.principal.isBroker) return;
     const client = this.#clientOf(context);
     client.flow.bytesIn += requestBytes;
     client.flow.bytesOut += responseBytes;

@@ -129,7 +129,8 @@ export class LogProbe {
     known.delete(offset);
     known.set(offset, timestamp);
     if (known.size > KEPT_TIMESTAMPS) known.delete(known.keys().next().value!);
-    return Math.max(0, Math.round(this.options.clock.wallMs() - timestamp));
+    // 0 would say that no record waits, and a timestamp may lie in the future.
+    return Math.max(1, Math.round(this.options.clock.wallMs() - timestamp));
   }
 
   /** Returns the timestamp of the first record from an offset on: null if there is none, -1 if it is unknown. */

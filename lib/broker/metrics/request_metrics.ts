@@ -4,7 +4,7 @@ import type { Clock } from "../../base/clock.ts";
 import { counter, gauge, type Metric, metricBuilders, metricsBy } from "../../base/observability/metric.ts";
 import { Timings } from "../../base/observability/timings.ts";
 import type { Connection, NetworkCounters } from "../../network/server/connection.ts";
-import { apiName, type Exchange, type RequestObserver } from "../../network/server/dispatcher.ts";
+import { apiName, type Exchange, type RequestObserver, isLoggingIn } from "../../network/server/dispatcher.ts";
 import type { ListenerInfo } from "../../network/server/handler.ts";
 import type { ClientTraffic } from "./client_traffic.ts";
 import type { RequestTracer } from "./request_spans.ts";
@@ -39,7 +39,9 @@ export class RequestMetrics implements RequestObserver {
     const nowMs = api.times.recordSince(exchange.startedMs);
     api.byVersion[exchange.apiVersion]++;
     if (exchange.throttleMs > 0) addTo(this.#throttledMs, exchange.principal.name, exchange.throttleMs, MAX_USERS);
-    this.clients.answered(exchange, exchange.requestBytes, exchange.responseBytes, exchange.throttleMs);
+    if (!isLoggingIn(exchange.apiKey, exchange.owner)) {
+      this.clients.answered(exchange, exchange.requestBytes, exchange.responseBytes, exchange.throttleMs);
+    }
     this.tracer?.(exchange, nowMs - exchange.startedMs);
   }
 

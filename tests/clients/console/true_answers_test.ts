@@ -146,8 +146,9 @@ async function sixTabs(tab, broker) {
 
 async function replacedTopic(tab, broker) {
   await adminText("topics create brief", broker);
+  const isFollowing = tab.page.waitForRequest((request) => request.postData()?.includes('"after"'));
   await tab.page.goto(`${broker.url}/#/topics/brief?from=live`);
-  await tab.sees("Waiting for new messages");
+  await isFollowing;
   await adminText("topics delete brief --yes", broker);
   await adminText("topics create brief", broker);
   await tab.sees("has been replaced");

@@ -68,7 +68,7 @@ Deno.test("kaas admin topics creates, lists, describes, expands and deletes topi
     assert.match(await complains(1, "topics", "create", "x", "--config", "retentoin.ms=1"), /retention\.ms/);
     assert.match(await complains(2, "topics", "create", "x", "--partitions", "0"), /at least 1/);
 
-    assert.match(await says("topics", "list"), /^TOPIC +PARTITIONS +ID\norders +2 +[0-9a-f-]{36}\n$/);
+    assert.match(await says("topics", "list"), /^TOPIC +PARTITIONS +SIZE +IN\/S +OUT\/S\norders +2( +0 B){3}\n$/);
     const [listed] = await json("topics", "list");
     assert.deepEqual([listed.topic, listed.partitions, listed.internal], ["orders", 2, false]);
 
@@ -175,7 +175,7 @@ Deno.test("kaas admin groups lists groups, describes them with their lag, and de
     await commitOffset(wire.client, "billing", "orders", 1);
     assert.match(
       await says("groups", "list"),
-      /GROUP +TYPE +PROTOCOL +STATE +COORDINATOR\nbilling +classic +- +Empty +0\n/,
+      /GROUP +TYPE +PROTOCOL +STATE +COORDINATOR +LAG +SECONDS +PROGRESS\nbilling +classic +- +Empty +0 +2 +\S+ +behind\n/,
     );
     assert.deepEqual(await json("groups", "list", "--type", "consumer"), []);
     assert.deepEqual((await json("groups", "list", "--state", "empty")).length, 1);

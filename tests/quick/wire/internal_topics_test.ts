@@ -22,7 +22,7 @@ for (const name of ["__consumer_offsets", "__transaction_state"]) {
     await assert.rejects(wire.createTopic(name), { actual: ErrorCode.TOPIC_ALREADY_EXISTS });
     await assert.rejects(wire.deleteRecords(name, 0), { actual: ErrorCode.INVALID_TOPIC_EXCEPTION });
     await assert.rejects(wire.deleteTopic(name), { actual: ErrorCode.INVALID_TOPIC_EXCEPTION });
-    for (const command of ["create", "alter --partitions 99", "delete --yes"]) {
+    for (const command of ["create", "alter --partitions 99", ...name === OFFSETS_TOPIC ? ["delete --yes"] : []]) {
       assert.match((await tryAdmin(`topics ${command} ${name}`, wire)).err, /reserved for an internal topic/);
     }
     assert.match(

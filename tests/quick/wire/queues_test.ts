@@ -25,7 +25,7 @@ Deno.test("kaas commands consume, describe and reset a share group, and resend i
   await hasLag(2);
   assert.match(
     await run("admin groups describe q"),
-    /share group.*lag 2\n[^]*\nt +0 +2 +5 +2 +\S+ +1 +0 +0 +1 +a \(1\)/,
+    /share group.*lag 2, behind\n[^]*\nt +0 +2 +5 +2 +\S+ +1 +0 +0 +1 +a \(1\)/,
   );
   await run("admin configs alter --group q --set errors.deadletterqueue.copy.record.enable=true");
   await member.acknowledge([2, 2, "reject"]);
@@ -80,7 +80,7 @@ Deno.test("A redrive sends only records that their partition has committed, what
   assert.match(await redrive(), /a transaction is open in t\/0/);
   await succeeds(() => producer.end(false));
   await until(async () => (await wire.listOffset("t", -1, { isolationLevel: 1 })).offset === 3, "the marker");
-  assert.match(await redrive(), /^1 record sent back to t\n.*copy of 5 dead letters.*\n.*6 dead letters cannot/);
+  assert.match(await redrive(), /^1 record sent back to t\n.*copy of 5 dead letters.*\n.*5 dead letters cannot.*is gone.*1 dead letter cannot.*another record/);
   assert.equal(await run("consume t"), "real\nreal\n");
 });
 

@@ -221,7 +221,9 @@ async function seenByClients(site) {
   const texts = await Array.fromAsync([`topics describe ${topics}`, ...lists], (line) => site.admin(line));
   const described = texts[0].replace(/^( +\d+ +\d+) +\d+/gm, "$1");
   const group = await tryAdmin("groups describe g --json", site);
-  return general([described, ...texts.slice(1), group.out.replace(/"lagSeconds": .*/g, "")].join("\n"));
+  const groups = texts[1].replace(/ +\d+\.\d .*/g, "");
+  const offsets = group.out.replace(/"(lagSeconds|stillSeconds|progress)": .*/g, "");
+  return general([described, groups, ...texts.slice(2), offsets].join("\n"));
 }
 
 Deno.test("Each change of the console is compared with its command", () => {

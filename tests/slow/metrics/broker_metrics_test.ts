@@ -83,7 +83,7 @@ Deno.test("Lag counts only existing records; in seconds, it is the age of the ne
   assert.deepEqual(await lagAt(wire, 0), [[2, 3]]);
   await commit([wire], "g", "t", [0]);
   await scrapes(wire.broker.healthPort, { [`kafka_consumergroup_lag${ofGroup("g")}`]: 2 });
-  assert.match((await tryAdmin("groups describe g", wire)).out, /lag 2\n/);
+  assert.match((await tryAdmin("groups describe g", wire)).out, /lag 2, /);
 
   await commit([wire], "g", "t", [2]);
   const all = await scrapes(wire.broker.healthPort, { [`kafka_consumergroup_lag${ofGroup("g")}`]: 1 });

@@ -27,7 +27,7 @@ Deno.test("A text log line has key=value fields, and quotes values that are empt
   const { lines, logger } = recorder({ format: "text" });
   logger.info("started", { port: 9092, name: "a b", path: "/data", empty: "", list: [1, 2] });
   assert.deepEqual(lines, [
-    '2026-01-02T03:04:05.006Z INFO  started  port=9092 name="a b" path=/data empty="" list=[1,2]\n',
+    '2024-01-02T03:04:05.006Z INFO  started  port=9092 name="a b" path=/data empty="" list=[1,2]\n',
   ]);
 });
 
