@@ -81,7 +81,7 @@ Deno.test("kaas admin topics creates, lists, describes, expands and deletes topi
     );
     const text = await says("topics", "describe", "orders");
     assert.match(text, /^orders: 2 partitions, id .*\n {2}retention\.ms=60000\n/);
-    assert.match(text, /PARTITION +LEADER +EPOCH +START +END\n/);
+    assert.match(text, /PARTITION +LEADER +EPOCH +START +END +SIZE/);
 
     assert.equal(await says("topics", "alter", "orders", "--partitions", "3"), "topic orders has 3 partitions now\n");
     assert.match(await complains(1, "topics", "alter", "orders", "--partitions", "1"), /fewer/);
@@ -181,14 +181,23 @@ Deno.test("kaas admin groups lists groups, describes them with their lag, and de
     assert.deepEqual((await json("groups", "list", "--state", "empty")).length, 1);
     const [described] = await json("groups", "describe", "billing");
     assert.deepEqual([described.state, described.members, described.totalLag], ["Empty", [], 2]);
-    const [{ lagSeconds }] = described.offsets;
-    assert.ok(lagSeconds > 0);
+    const [{ lagSeconds, stillSeconds }] = described.offsets;
+    assert.ok(lagSeconds > 0 && stillSeconds >= 0);
     assert.deepEqual(described.offsets, [
-      { topic: "orders", partition: 0, currentOffset: 1, logEndOffset: 3, lag: 2, lagSeconds, memberId: null },
+      {
+        topic: "orders",
+        partition: 0,
+        currentOffset: 1,
+        logEndOffset: 3,
+        lag: 2,
+        lagSeconds,
+        stillSeconds,
+        memberId: null,
+      },
     ]);
     const text = await says("groups", "describe", "billing");
-    assert.match(text, /^billing: classic group, Empty, 0 members, lag 2\n/);
-    assert.match(text, /orders +0 +1 +3 +2 +[\d.]+ +-\n/);
+    assert.match(text, /^billing: classic group, Empty, 0 members, lag 2, behind\n/);
+    assert.match(text, /orders +0 +1 +3 +2 +[\d.]+ +[\d.]+ +-\n/);
     assert.equal(
       await says("groups", "delete-offsets", "billing", "--topic", "orders:0"),
       "offsets deleted: orders:0\n",

@@ -39,7 +39,7 @@ Deno.test("kaas commands consume, describe and reset a share group, and resend i
   const { code, out, err } = await commandOf(wire)("admin groups redrive q --execute").ended;
   assert.match(
     `${code} ${out}${err}`,
-    /^1 1 record sent back to t\n.*copy of 1 dead letter.*\n.*3 dead letters cannot/,
+    /^1 1 record sent back to t\n.*copy of 1 dead letter.*\n.*2 dead letters cannot.*is gone.*1 dead letter cannot.*not in a topic/,
   );
   assert.match(await run("admin groups redrive q --execute"), /no new dead letters.*\nStill held back: 3 earlier/);
   const trusting = await commandOf(wire)("admin groups redrive q --execute --trust-copies").ended;
@@ -80,7 +80,10 @@ Deno.test("A redrive sends only records that their partition has committed, what
   assert.match(await redrive(), /a transaction is open in t\/0/);
   await succeeds(() => producer.end(false));
   await until(async () => (await wire.listOffset("t", -1, { isolationLevel: 1 })).offset === 3, "the marker");
-  assert.match(await redrive(), /^1 record sent back to t\n.*copy of 5 dead letters.*\n.*5 dead letters cannot.*is gone.*1 dead letter cannot.*another record/);
+  assert.match(
+    await redrive(),
+    /^1 record sent back to t\n.*copy of 5 dead letters.*\n.*5 dead letters cannot.*is gone.*1 dead letter cannot.*another record/,
+  );
   assert.equal(await run("consume t"), "real\nreal\n");
 });
 
