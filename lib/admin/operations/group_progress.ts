@@ -95,5 +95,5 @@ export function progressOf(state: string, partitions: readonly Lag[]): Progress 
   // An offset before nothing but transaction markers has lag, but no record that waits.
   if (lag === 0 || lagSeconds === 0) return "caught up";
   const hasMoved = ({ stillSeconds }: Lag): boolean => stillSeconds !== null;
-  return waiting.length > 0 && waiting.every(hasMoved) ? "slow" : "behind";
+  return !isEmpty && waiting.length > 0 && waiting.every(hasMoved) ? "slow" : "behind";
 }

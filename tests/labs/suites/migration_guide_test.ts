@@ -171,7 +171,7 @@ Deno.test("Applications move from a secured Kafka to kaas and back, and get each
   await shell(lastCheck);
   await shell("echo v | kaas produce orders --key late --partition 1 --bootstrap kafka:9092");
   written.push("late");
-  assert.match(await shell(lastCheck, 1), /orders\/1 .* kaas lacks offsets 100 to 100/);
+  assert.match(await shell(lastCheck, 1), /orders\/1 .* kaas lacks offset 100/);
   await shell(next(/consume orders:1/));
   await shell(lastCheck);
   await consume(AT_KAAS, { auditLag: 30 });

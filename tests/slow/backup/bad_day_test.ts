@@ -153,7 +153,7 @@ Deno.test("promote --accept-data-loss works during an object store outage, and f
   await write(old, "t", "L");
   await archived(old);
   const site = await withoutStore(sites, async () => {
-    const lacking = /cannot be contacted or stopped[^]*cold\/0 lacks offsets 0 to 0: they are only in the object store/;
+    const lacking = /cannot be contacted or stopped[^]*cold\/0 lacks offset 0: they are only in the object store/;
     await assertRefused(lacking, `promote --data ${folder} --yes`);
     const drill = sites.folder();
     await admin(`promote --data ${folder} --drill ${drill} --accept-data-loss`);

@@ -153,7 +153,7 @@ backupTest(
     await backedUp(wire, "ab", {});
     await write(wire, "t", "cde", VALUE_BYTES);
     await whileStopped(wire, () => [100, 620].forEach((position) => damage(segmentsOf(wire)[0], position)));
-    const gap = /t\/0 lacks offsets 3 to 3: they were damaged on the volume/;
+    const gap = /t\/0 lacks offset 3: they were damaged on the volume/;
     assert.match((await tryAdmin("backup run", wire)).out, gap);
     for (const command of ["backup status", "backup verify", "health"]) await assertRefused(gap, command, wire);
     await until(async () => (await wire.fetch("t", 3)).errorCode === ErrorCode.CORRUPT_MESSAGE, "an error");

@@ -331,6 +331,6 @@ backupTest(
     await incompleteBackup(wire);
     await assertRefused(/damaged/, "backup verify", wire);
     await incompleteBackup(wire);
-    await assertRefused(/t\/0 lacks offsets 0 to 0/, `restore ${store.url} --data ${store.path}/new --drill`);
+    await assertRefused(/t\/0 lacks offset 0/, `restore ${store.url} --data ${store.path}/new --drill`);
   },
 );

@@ -194,8 +194,8 @@ lossTest("Tiering does not remove a file that was put back in favor of the backu
   await broker.restart("terminate", () => truncateSync(path, BATCH_BYTES));
   await broker.serves("abc", refused);
   await incompleteBackup(broker.process);
-  await broker.reports(/t\/0 lacks offsets 3 to 3/);
-  const isNoticed = async () => !/lacks offsets 3 to 3: put/.test((await tryAdmin("health", broker.process)).out);
+  await broker.reports(/t\/0 lacks offset 3/);
+  const isNoticed = async () => !/lacks offset 3: put/.test((await tryAdmin("health", broker.process)).out);
   // The segment is due before the leader has looked at the file.
   putBack(copy, path);
   await broker.says("configs alter --topic t --set remote.log.copy.disable=false");
@@ -220,7 +220,7 @@ lossTest("Two flipped bits in a crashed leader's last segment cost only their ba
   });
   await broker.reports(/00\.log is shortened or damaged/);
   await broker.serves("", offline);
-  await broker.accept(/gives up offsets 2 to 2,/);
+  await broker.accept(/gives up offset 2,/);
   await broker.serves("abdefghij");
   assert.equal(await broker.write("k"), 10);
   await broker.isWhole();

@@ -97,7 +97,7 @@ troubleTest("After SIGKILL, a corrupt batch keeps its partition offline until it
       const errorCode = async () => (await wire.fetch("orders", 6)).errorCode;
       await until(async () => await errorCode() === ErrorCode.KAFKA_STORAGE_ERROR, "the error");
       assert.match((await ask(healthPortOf(broker), "/metrics"))!.text, /^kaas_damaged_segments\S* 1$/m);
-      assert.match(await adminText(`repair --yes --data ${cluster.dataFolder}`), /gives up offsets 5 to 5,/);
+      assert.match(await adminText(`repair --yes --data ${cluster.dataFolder}`), /gives up offset 5,/);
       await until(async () => await errorCode() === ErrorCode.NONE, "the partition");
       assert.deepEqual(fetchedValues((await wire.fetch("orders", 0)).records), values.slice(0, 20).toSpliced(5, 1));
     });
