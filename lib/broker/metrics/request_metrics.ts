@@ -4,7 +4,7 @@ import type { Clock } from "../../base/clock.ts";
 import { counter, gauge, type Metric, metricBuilders, metricsBy } from "../../base/observability/metric.ts";
 import { Timings } from "../../base/observability/timings.ts";
 import type { Connection, NetworkCounters } from "../../network/server/connection.ts";
-import { apiName, type Exchange, type RequestObserver, isLoggingIn } from "../../network/server/dispatcher.ts";
+import { apiName, type Exchange, isLoggingIn, type RequestObserver } from "../../network/server/dispatcher.ts";
 import type { ListenerInfo } from "../../network/server/handler.ts";
 import type { ClientTraffic } from "./client_traffic.ts";
 import type { RequestTracer } from "./request_spans.ts";

@@ -91,7 +91,11 @@ importTest(
     for (const batch of late) await source.append("t", batch);
     for (const [at, batch] of late.entries()) {
       await write(target, "t", "own");
-      await assertImportFails(new RegExp(`kaas lacks offsets ${2 + at} to 3`), ends, "--dry-run --force");
+      await assertImportFails(
+        new RegExp(`kaas lacks ${at === 0 ? "offsets 2 to 3" : "offset 3"}`),
+        ends,
+        "--dry-run --force",
+      );
       await target.append("t", batch);
     }
     await admin("configs alter --topic t --set retention.ms=-1", source);
