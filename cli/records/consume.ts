@@ -163,10 +163,11 @@ function preparation(
   // JSON lines are for exact copies.
   const isDecoded = decode || !(raw || json || nested);
   const shown: Prepare = isDecoded ? decoding(decoder, terminal, decode === true) : (record) => record;
-  return (record) => {
-    if (period !== null && (record.timestamp < period.fromMs || record.timestamp >= period.untilMs)) return null;
-    return filter === null ? shown(record) : filter.matches(record, decoder).then((is) => is ? shown(record) : null);
-  };
+  const matching: Prepare = filter === null
+    ? shown
+    : async (record) => await filter.matches(record, decoder) ? shown(record) : null;
+  if (period === null) return matching;
+  return (record) => record.timestamp >= period.fromMs && record.timestamp < period.untilMs ? matching(record) : null;
 }
 
 /** An offset beyond all ends would mean the end. But one that is also a time of this century was meant as that time. */

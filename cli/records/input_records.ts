@@ -25,6 +25,7 @@ export interface Reading {
   readonly text: TextRules | null;
 }
 
+const SMALL_CHUNK_BYTES = 32 * 1024;
 const LF = 0x0a;
 const CR = 0x0d;
 
@@ -73,6 +74,16 @@ export async function* readRecords(
   }
 }
 
+/** Returns an input in smaller chunks. Few records are then alive at a time, which spares the garbage collector. */
+export function inSmallChunks(input: Input): Input {
+  async function* chunks(): AsyncGenerator<Uint8Array> {
+    for await (const chunk of input.chunks) {
+      for (let at = 0; at < chunk.length; at += SMALL_CHUNK_BYTES) yield chunk.subarray(at, at + SMALL_CHUNK_BYTES);
+    }
+  }
+  return { ...input, chunks: chunks() };
+}
+
 /** Returns whether {@link readRecords} is known to accept a file, which takes only a look at its bytes. */
 export async function isPlainlyValid(file: Input, { layout, text }: Reading): Promise<boolean> {
   if (!layout.takesAnything || text === null) return layout.takesAnything === true;
@@ -114,24 +125,34 @@ async function* split({ name, chunks }: Input, terminator: Uint8Array | null): A
   let held: Uint8Array[] = [];
   let heldBytes = 0;
   for await (const chunk of chunks) {
-    held.push(chunk);
-    heldBytes += chunk.length;
-    if (heldBytes > MAX_RECORD_BYTES) {
-      throw new CommandFailure(`${name}: a record is larger than ${sizeText(MAX_RECORD_BYTES)}`);
-    }
-    if (terminator === null || !chunk.includes(terminator.at(-1)!)) continue;
-    const bytes = plainView(concatenate(held));
     const pieces: Uint8Array[] = [];
-    let start = 0;
-    for (let end; (end = indexOfBytes(bytes, terminator, start)) >= 0; start = end + terminator.length) {
-      pieces.push(bytes.subarray(start, end));
+    const bytes = plainView(chunk);
+    const firstEnd = terminator === null ? 0 : bytes.indexOf(terminator.at(-1)!) + 1;
+    // Only the start of a chunk is joined with what is held, so that the rest need not be copied.
+    for (const part of [bytes.subarray(0, firstEnd), bytes.subarray(firstEnd)]) {
+      held.push(part);
+      heldBytes += part.length;
+      if (heldBytes > MAX_RECORD_BYTES) {
+        throw new CommandFailure(`${name}: a record is larger than ${sizeText(MAX_RECORD_BYTES)}`);
+      }
+      if (terminator === null || firstEnd === 0) continue;
+      const rest = cutPieces(concatenate(held), terminator, pieces);
+      held = rest.length > 0 ? [rest] : [];
+      heldBytes = rest.length;
     }
-    held = [bytes.subarray(start)];
-    heldBytes = bytes.length - start;
-    yield pieces;
+    if (pieces.length > 0) yield pieces;
   }
   if (terminator === null) yield [Buffer.concat(held)];
   else if (heldBytes > 0) yield [withoutClosing(Buffer.concat(held), terminator)];
+}
+
+/** Adds the pieces that end with a terminator to `pieces`, and returns the rest. */
+function cutPieces(bytes: Uint8Array, terminator: Uint8Array, pieces: Uint8Array[]): Uint8Array {
+  let start = 0;
+  for (let end; (end = indexOfBytes(bytes, terminator, start)) >= 0; start = end + terminator.length) {
+    pieces.push(bytes.subarray(start, end));
+  }
+  return bytes.subarray(start);
 }
 
 /** Strips the terminator from a last line that lacks only the newline: the `;` if the format ends in `;\n`. */

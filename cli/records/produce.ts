@@ -18,7 +18,7 @@ import type { CommandContext } from "../command_context.ts";
 import { ProgressBar } from "../progress_bar.ts";
 import { expiryCheck } from "./expired_records.ts";
 import { DEFAULT_FORMAT, formatLayout, type InputLayout, parseHeader } from "./format.ts";
-import { BLANK, isPlainlyValid, readRecords, type TextRules } from "./input_records.ts";
+import { BLANK, inSmallChunks, isPlainlyValid, readRecords, type TextRules } from "./input_records.ts";
 import { jsonLayout } from "./json_lines.ts";
 import { encodingLayout, type EncodingOptions } from "./schemas.ts";
 
@@ -73,7 +73,7 @@ export async function produce(
       // A pipe has no size, and can be read only once.
       for (const { name } of inputs.filter(({ size }) => size < Infinity)) {
         if (await isPlainlyValid(await streams.input(name), reading)) continue;
-        for await (const { records } of readRecords(await streams.input(name), reading)) {
+        for await (const { records } of readRecords(inSmallChunks(await streams.input(name)), reading)) {
           if (!options.yes) await refuseExpired(records);
         }
       }

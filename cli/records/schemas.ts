@@ -15,6 +15,7 @@ import { type RecordPart, schemaHeaderOf, withSchemaId } from "../../lib/registr
 import { type Terminal } from "../terminal.ts";
 import type { InputLayout } from "./format.ts";
 
+const PARTS: readonly RecordPart[] = ["value", "key"];
 const utf8 = new TextDecoder();
 
 export interface EncodingOptions {
@@ -60,8 +61,7 @@ async function encoding(
       // A copied header would name another schema, and take precedence.
       record.headers = record.headers?.filter(({ key }) => key !== header);
       try {
-        if (typeof json !== "string" && !isUtf8(json)) throw new SyntaxError("not UTF-8 text");
-        const data = schema.encode(typeof json === "string" ? json : utf8.decode(json), message);
+        const data = schema.encode(typeof json === "string" ? json : strictText(json), message);
         out.add(prefix);
         out.add(data);
         record[part] = out.take();
@@ -71,6 +71,13 @@ async function encoding(
       }
     },
   };
+}
+
+/** A decoder that is itself strict takes several times as long. @throws {SyntaxError} */
+function strictText(bytes: Uint8Array): string {
+  const text = utf8.decode(bytes);
+  if (text.includes("\ufffd") && !isUtf8(bytes)) throw new SyntaxError("not UTF-8 text");
+  return text;
 }
 
 /** Says where a record is that could not be decoded, and why. */
@@ -106,18 +113,23 @@ export function decoding(
     hasFailed = true;
   }
 
-  function decodePart(record: ReadRecord, part: RecordPart): ReadRecord | Promise<ReadRecord> {
-    const decoded = decoder.decode(record, part);
-    if (decoded instanceof Promise) {
-      return decoded.then((late) => record[part] = bytesOf(late), (error) => fail(record, error)).then(() => record);
+  /** Decodes the parts of a record from the one at `first` on. */
+  function decodeParts(record: ReadRecord, first: number): ReadRecord | Promise<ReadRecord> {
+    for (let at = first; at < PARTS.length; at++) {
+      const decoded = decoder.decode(record, PARTS[at]);
+      if (decoded instanceof Promise) return decodeLater(record, at, decoded);
+      if (decoded !== null) record[PARTS[at]] = bytesOf(decoded);
     }
-    if (decoded !== null) record[part] = bytesOf(decoded);
     return record;
+  }
+
+  async function decodeLater(record: ReadRecord, at: number, decoded: Promise<Decoded>): Promise<ReadRecord> {
+    await decoded.then((late) => record[PARTS[at]] = bytesOf(late), (error) => fail(record, error));
+    return decodeParts(record, at + 1);
   }
 
   return (record) => {
     texts.clear();
-    const decoded = decodePart(record, "value");
-    return decoded instanceof Promise ? decoded.then(() => decodePart(record, "key")) : decodePart(record, "key");
+    return decodeParts(record, 0);
   };
 }

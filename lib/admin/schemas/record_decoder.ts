@@ -3,6 +3,7 @@
 import type { Clock } from "../../base/clock.ts";
 import type { ReadRecord } from "../../network/client/record_reader.ts";
 import { concatenate } from "../../protocol/records/concatenate.ts";
+import type { RecordHeader } from "../../protocol/records/record.ts";
 import { MAX_SOURCE_LENGTH, type RegisteredSchema } from "../../registry/api.ts";
 import { parseSchema } from "../../registry/formats/parse_schema.ts";
 import type { ParsedSchema, SchemaType } from "../../registry/formats/parsed_schema.ts";
@@ -20,6 +21,11 @@ interface KnownSchema {
   readonly type: SchemaType;
   readonly schema: ParsedSchema;
 }
+
+const isSchemaHeader = {
+  key: ({ key }: RecordHeader) => key === schemaHeaderOf("key"),
+  value: ({ key }: RecordHeader) => key === schemaHeaderOf("value"),
+};
 
 const cache = {
   byDecoder: new WeakMap<RecordDecoder, Map<string, KnownSchema>>(),
@@ -46,7 +52,7 @@ export class RecordDecoder {
   decode(record: ReadRecord, part: RecordPart): Decoded | Promise<Decoded> | null {
     const bytes = part === "key" ? record.key : record.value;
     if (bytes === null) return null;
-    const header = record.headers.findLast(({ key }) => key === schemaHeaderOf(part))?.value;
+    const header = record.headers.length > 0 ? record.headers.findLast(isSchemaHeader[part])?.value : null;
     const named = splitSchemaId(header ?? bytes);
     if (!named?.id) return null;
     return this.#decodeWith(

@@ -167,12 +167,15 @@ export class RecordReader {
     }, "Read");
     await this.#skipDeleted(overtaken);
     this.#isIdle = fetched.size === 0;
-    const served = open.filter((range) => fetched.has(range));
-    return served.values().flatMap((range) => {
+    return this.#recordsOf(open.filter((range) => fetched.has(range)), fetched);
+  }
+
+  *#recordsOf(served: readonly Range[], fetched: ReadonlyMap<Range, Fetched>): Generator<ReadRecord> {
+    for (const range of served) {
       // Move a range back only when it is read, so that unread ranges come first in the next poll.
       if (this.#ranges.delete(range)) this.#ranges.add(range);
-      return recordsIn(range, fetched.get(range)!, this.maxHeaders);
-    });
+      yield* recordsIn(range, fetched.get(range)!, this.maxHeaders);
+    }
   }
 
   async #skipDeleted(ranges: readonly Range[]): Promise<void> {

@@ -232,6 +232,7 @@ export class RecordCursor {
 
   /** Decodes the current record's first `limit` headers. */
   headers(limit = Infinity): RecordHeader[] {
+    if (this.bytes[this.#headersStart] === 0) return [];
     const reader = new VarintReader(this.bytes, this.#headersStart, this.end);
     const count = Math.min(reader.varint(), limit);
     const headers: RecordHeader[] = [];
@@ -364,6 +365,12 @@ function toBytes(text: Uint8Array | string | null | undefined): Uint8Array | nul
   return typeof text === "string" ? utf8Bytes.encode(text) : text ?? null;
 }
 
+const NO_HEADERS: readonly ReturnType<typeof headerBytes>[] = [];
+
+function headerBytes({ key, value }: { key: string; value: Uint8Array | string | null }) {
+  return { key: toBytes(key), value: toBytes(value) };
+}
+
 /** Encodes records in sequence, as the uncompressed payload of a batch. */
 export class RecordsWriter {
   count = 0;
@@ -388,7 +395,7 @@ export class RecordsWriter {
     const offsetDelta = record.offsetDelta ?? this.count;
     const key = toBytes(record.key);
     const value = toBytes(record.value);
-    const headers = record.headers?.map(({ key, value }) => ({ key: toBytes(key), value: toBytes(value) })) ?? [];
+    const headers = record.headers?.map(headerBytes) ?? NO_HEADERS;
     let body = 1 + varlongSize(timestampDelta) + varintSize(offsetDelta) + fieldSize(key) + fieldSize(value) +
       varintSize(headers.length);
     for (const header of headers) body += fieldSize(header.key) + fieldSize(header.value);

@@ -12,9 +12,8 @@ const sourceJson = JSON as unknown as {
 };
 
 const STRING_OR_COMMENT = /"[^"\\]*(?:\\.[^"\\]*)*"?|\/\/.*|\/\*[^]*?(?:\*\/|$)/g;
-const NUMBER = /[\d.eE+-]+/y;
-/** Numbers that are sure to be printed as they are spelled: a double keeps 15 digits. */
-const PLAIN_NUMBER = /^(?=.{1,15}$)-?[1-9]\d*(?:\.\d*[1-9])?$/;
+/** A double keeps this many digits. */
+const EXACT_DIGITS = 15;
 const [QUOTE, BACKSLASH, COLON, SLASH, MINUS, OPENING_BRACKET, CLOSING_BRACKET, OPENING_BRACE, CLOSING_BRACE] = Array
   .from('"\\:/-[]{}', (char) => char.charCodeAt(0));
 
@@ -56,11 +55,9 @@ function outlineOf(text: string, mayHaveComments = true): Outline {
     } else if (code === SLASH && mayHaveComments) {
       return outlineOf(text.replace(STRING_OR_COMMENT, (token) => token.startsWith("/") ? " " : token), false);
     } else if (code === MINUS || isDigit(code)) {
-      NUMBER.lastIndex = at;
-      NUMBER.test(text);
-      const number = text.slice(at, NUMBER.lastIndex);
-      hasSpellings ||= !PLAIN_NUMBER.test(number) && `${Number(number)}` !== number;
-      at += number.length - 1;
+      const end = endOfNumber(text, at);
+      hasSpellings ||= !isPrintedAsSpelled(text, at, end);
+      at = end - 1;
     }
   }
   return { bare: text, members, hasSpellings };
@@ -71,6 +68,25 @@ function endOfString(text: string, start: number): number {
   let at = start + 1;
   for (let code; at < text.length && (code = text.charCodeAt(at)) !== QUOTE;) at += code === BACKSLASH ? 2 : 1;
   return at;
+}
+
+function endOfNumber(text: string, start: number): number {
+  let at = start + 1;
+  while (at < text.length && (isDigit(text.charCodeAt(at)) || isNumberMark(text[at]))) at++;
+  return at;
+}
+
+/** Converts a number only if a look at its characters leaves a doubt. */
+function isPrintedAsSpelled(text: string, start: number, end: number): boolean {
+  let isPlain = end - start <= EXACT_DIGITS && text[start] !== "0";
+  for (let at = start; isPlain && at < end; at++) {
+    isPlain = isDigit(text.charCodeAt(at)) || (text[at] === "." && text[end - 1] !== "0");
+  }
+  return isPlain || `${Number(text.slice(start, end))}` === text.slice(start, end);
+}
+
+function isNumberMark(char: string): boolean {
+  return char === "." || char === "e" || char === "E" || char === "+" || char === "-";
 }
 
 function isDigit(code: number): boolean {
