@@ -10,7 +10,6 @@
  */
 
 import { createHash } from "node:crypto";
-import { pathToFileURL } from "node:url";
 import type { Clock } from "../../base/clock.ts";
 import type { BoundedSegment } from "../../storage/image/log_image.ts";
 import { blocksOf, hasBlocks, lengthOf } from "../../storage/remote/extent.ts";
@@ -37,7 +36,7 @@ export class Mirror {
     private readonly isFinal = false,
   ) {
     this.#disk = disk;
-    this.objects = fileStore(pathToFileURL(folder).href, disk, { clock, timeoutMs: TIMEOUT_MS });
+    this.objects = fileStore(`file://${folder}`, disk, { clock, timeoutMs: TIMEOUT_MS });
   }
 
   /**
