@@ -28,6 +28,8 @@ export async function ownEntries(disk: ReadOnlyDisk, dataFolder: string, listed?
   const isAdditional = !isHome && entries.some(({ name }) => name === FOLDER_IDENTITY);
   let assigned: Promise<ReadonlyMap<string, string> | null> | undefined;
   const assignedIds = () => assigned ??= assignedTopics(disk, dataFolder);
+  let deleted: Promise<ReadonlySet<string>> | undefined;
+  const deletedIds = () => deleted ??= listIfExists(disk, `${dataFolder}/${DELETED_FOLDER}`).then(idsOfDeleted);
   const areOwn = await mapLimited(entries, READ_AT_ONCE, async ({ name, isFolder }) => {
     if (isReservedName(name)) return true;
     if (!isFolder) return false;
@@ -43,14 +45,14 @@ export async function ownEntries(disk: ReadOnlyDisk, dataFolder: string, listed?
     const { value: topicId } = await new JsonFile(disk, `${dataFolder}/${name}/${TOPIC_ID_NAME}`, idOf).read();
     const hasOriginal = entries.some((entry) => topicIds?.get(entry.name) === topicId);
     return topicId === undefined ||
-      !(hasOriginal || hasDeletedFolder(await listIfExists(disk, `${dataFolder}/${DELETED_FOLDER}`), topicId));
+      !(hasOriginal || (await deletedIds()).has(topicId));
   });
   return entries.filter((_, at) => areOwn[at]);
 }
 
-/** Returns whether the entries of `.deleted` include the topic with this id. */
-export function hasDeletedFolder(deleted: readonly Entry[], topicId: string): boolean {
-  return deleted.some(({ name }) => name.endsWith(`-${topicId}`) && name !== `.new-${topicId}`);
+/** Returns the ids of the topics among the entries of `.deleted`. */
+export function idsOfDeleted(entries: readonly Entry[]): Set<string> {
+  return new Set(entries.flatMap(({ name }) => /(?<!^\.new)-(.{36})$/.exec(name)?.[1] ?? []));
 }
 
 /** Returns the names of {@link ownEntries}. @throws {DiskError} */

@@ -116,6 +116,8 @@ export class Topics {
   #creations = 0;
   /** Topics that are created together are reported together, so that one assignment serves all. */
   readonly #written: Barrier;
+  /** The same for topics that are deleted together. */
+  readonly #removed: Barrier;
   /** The collision keys that this process is changing under the lock. */
   readonly #changing = new Set<string>();
   /** Topics that could not be reread because their files are hung. */
@@ -144,6 +146,7 @@ export class Topics {
   private constructor(options: TopicsOptions) {
     this.#options = options;
     this.#written = new Barrier(options.clock);
+    this.#removed = new Barrier(options.clock);
     const overrides: TopicOverrides = new Map<TopicSettingName, SettingValue>([["cleanup.policy", ["compact"]], [
       "compression.type",
       "producer",
@@ -502,7 +505,10 @@ export class Topics {
   /** Deletes the topic with this id, if it still exists. Resolves when its name is free. */
   delete(topic: Topic, timeoutMs?: number): Promise<Refusal | null> {
     return this.#request(topic.name, timeoutMs, async (leftMs) => {
-      const refusal = await this.#change(topic, leftMs(), (fence, present) => this.#delete(fence, present));
+      const together = Promise.withResolvers<void>();
+      const refusal = await this.#removed
+        .after(() => this.#change(topic, leftMs(), (fence, present) => this.#delete(fence, present, together.promise)))
+        .finally(together.resolve);
       if (refusal !== null) return refusal;
       await this.#notify((listener) => listener.nameFreed?.(topic.name, leftMs()));
       // The deletion is final, even if another program still has a file open. The sweep tries again.
@@ -511,13 +517,14 @@ export class Topics {
     });
   }
 
-  async #delete(fence: ChangeFence, present: Topic): Promise<null> {
+  /** @param mayReport resolves when the controller is to hear of the deletion */
+  async #delete(fence: ChangeFence, present: Topic, mayReport = Promise.resolve()): Promise<null> {
     const { store, closedEverywhere } = this.#options;
     this.#unregister(present);
     this.#inDoubt.add(present.name);
     try {
       await this.#retire("topicClosing", present);
-      await store.deleteTopic(fence, definitionOf(present), async () => await closedEverywhere?.(present));
+      await store.deleteTopic(fence, definitionOf(present), () => mayReport.then(() => closedEverywhere?.(present)));
     } catch (error) {
       // Restore the topic with fresh settings: the broker's defaults may have changed while it was unregistered.
       this.#put(this.#snapshotOf(present, present.partitionCount, present.overrides));

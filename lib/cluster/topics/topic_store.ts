@@ -43,7 +43,7 @@ import {
   importedTopicsFolder,
   TOPIC_ID_NAME,
 } from "../../volume/layout.ts";
-import { hasDeletedFolder, showsForeign } from "../../volume/own_entries.ts";
+import { idsOfDeleted, showsForeign } from "../../volume/own_entries.ts";
 import type { ChangeFence } from "../../volume/state/change_lock.ts";
 import { restoreCopies } from "../../volume/state/state_file.ts";
 import { Witness } from "../../volume/state/witness.ts";
@@ -132,6 +132,7 @@ export class FolderTopicStore {
   /** Coalesced, because many topics may be created or deleted at once, and many partitions of one topic opened. */
   readonly #syncs = new CoalescedTask((folder) => this.#options.disk.syncFolder(folder));
   readonly #listings = new CoalescedTask((folder) => this.#options.disk.list(folder));
+  readonly #deletedListings = new CoalescedTask((folder) => this.#options.disk.list(folder).then(idsOfDeleted));
   readonly #refreshes = new CoalescedTask((folder) => this.#options.disk.refresh(folder));
   readonly #stats = new CoalescedTask((folder) => this.#options.disk.stat(folder));
   readonly #ids = new CoalescedTask((folder) => idFile(this.#options.disk, folder).read());
@@ -189,14 +190,16 @@ export class FolderTopicStore {
   }
 
   /** A deleted topic keeps its id until its files are gone, because other data folders name its partitions by that id. */
-  #isCopyOfDeleted({ name, topicId }: TopicIdentity, deleted: readonly Entry[]): boolean {
-    if (!hasDeletedFolder(deleted, topicId)) return false;
+  #isCopyOfDeleted({ name, topicId }: TopicIdentity, deleted: ReadonlySet<string>): boolean {
+    if (!deleted.has(topicId)) return false;
     this.#ignore(name, "it has the id of a deleted topic");
     return true;
   }
 
-  async #listDeleted(): Promise<readonly Entry[]> {
-    return await this.#listings.run(`${this.#options.dataFolder}/${DELETED_FOLDER}`).catch(ignoreDiskError) ?? [];
+  /** Returns the ids of the topics in `.deleted`. */
+  async #listDeleted(): Promise<ReadonlySet<string>> {
+    return await this.#deletedListings.run(`${this.#options.dataFolder}/${DELETED_FOLDER}`).catch(ignoreDiskError) ??
+      new Set();
   }
 
   /** Returns null, for no topic, if the error shows that the folder is another user's. @throws `error` otherwise */

@@ -3,12 +3,17 @@ import { existsSync } from "node:fs";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
 import type { Broker } from "../../../../lib/broker/handlers/shared/served_broker.ts";
 import { createDefaultTopic, createTopic } from "../../../../lib/broker/handlers/shared/topic_creation.ts";
-import type { Topic } from "../../../../lib/cluster/topics/topic_registry.ts";
+import { type Topic, Topics } from "../../../../lib/cluster/topics/topic_registry.ts";
+import { FolderTopicStore } from "../../../../lib/cluster/topics/topic_store.ts";
+import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
 import { type Disk, DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
 import { appendRecords, withAdminBroker } from "../../../support/brokers/admin_broker.ts";
+import { addTopic, stateOptions } from "../../../support/brokers/cluster_state.ts";
 import { HandleRegistry } from "../../../support/volumes/handle_registry.ts";
 import { readJson, replaceJson } from "../../../support/volumes/json_files.ts";
+import { temporaryFolder } from "../../../support/volumes/temporary_folder.ts";
+import { unsyncedDisk } from "../../../support/volumes/unsynced_disk.ts";
 import { HookedDisk, ManualClock } from "../../storage/support.ts";
 
 async function created(broker: Broker, name: string, numPartitions = 1): Promise<Topic> {
@@ -272,4 +277,18 @@ Deno.test("Creating a topic fails if the data folder is missing, and does not re
     assert.equal(existsSync(folder), false);
     await Deno.rename(`${folder}-aside`, folder);
   });
+});
+
+Deno.test("Topics that are deleted together are reported together, so that one assignment serves all", async () => {
+  using folder = temporaryFolder();
+  const options = stateOptions({ disk: unsyncedDisk, clock: new ManualClock(), dataFolder: folder.path });
+  const store = new FolderTopicStore(options);
+  const leftAtReport: number[] = [];
+  const closedEverywhere = () => Promise.resolve(void leftAtReport.push(topics.size));
+  const topics: Topics = await Topics.load({ ...options, config: BrokerConfig.of(), store, closedEverywhere });
+  // More than one claim of the lock serves.
+  const all = await Promise.all(Array.from({ length: 70 }, (_, at) => addTopic({ topics }, `t${at}`)));
+  assert.deepEqual(await Promise.all(all.map((topic) => topics.delete(topic))), all.map(() => null));
+  await Promise.all([store.settled(), options.lock.stop()]);
+  assert.deepEqual(leftAtReport, all.map(() => 0));
 });
