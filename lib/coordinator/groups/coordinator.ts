@@ -35,7 +35,7 @@ import {
 } from "./group_migration.ts";
 import { GroupOffsets, type OffsetCommit, type OffsetSettings } from "./group_offsets.ts";
 import { type GroupEntry, type GroupListing, GroupRegistry } from "./group_registry.ts";
-import { groupRemoval } from "./group_store.ts";
+import { groupRemoval, successorRemovals } from "./group_store.ts";
 import { type AnyGroup, type GroupOfType, hasType, type ManagedType, newGroup } from "./group_types.ts";
 import type { MembershipSettings } from "./membership/group_membership.ts";
 import { emptinessProblem, type HeartbeatContext, type MemberHeartbeat } from "./membership/heartbeat.ts";
@@ -95,6 +95,8 @@ export interface CoordinatorOptions {
   readonly random: Random;
   readonly topics: TopicView;
   readonly memory?: MemoryPool | undefined;
+  /** Returns whether every process on the volume can read the current data format. */
+  hasCurrentFormat(): boolean;
   /** Returns the settings in effect: for one group if it is named, otherwise the broker's. */
   settings(groupId?: string): GroupSettings;
   /** Called when the state cannot be loaded or has an invalid entry. */
@@ -134,6 +136,7 @@ export class GroupCoordinator {
       random,
       topics,
       memory: options.memory,
+      hasCurrentFormat: () => options.hasCurrentFormat(),
       sessionTimeoutMs: ({ groupId, type }) => options.settings(groupId)[type].sessionTimeoutMs,
       onProblem: (problem, error) => options.onProblem(problem, error),
       afterCommand: (entry, nowMs, wallMs) => this.#downgradeIfDue(entry, nowMs, wallMs),
@@ -530,7 +533,7 @@ export class GroupCoordinator {
     if (refused !== null) return refused;
     entry.group = fresh;
     this.#registry.saveChanges(entry);
-    this.#registry.save(entry, [groupRemoval(groupId)]);
+    this.#registry.save(entry, [groupRemoval(groupId), ...successorRemovals(groupId, classic.predecessors.values())]);
     return null;
   }
 

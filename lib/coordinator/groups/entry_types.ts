@@ -76,14 +76,25 @@ export const producerType = entryType(1002, "Producer", { producerId: int64() },
   changedAtMs: int64(),
 });
 
+const classicMetadata = struct({ ...client, ...classic });
+
 export const classicGroupType = entryType(RecordType.GROUP_METADATA, "ClassicGroup", groupKey, {
   generationId: int32(),
   protocolType: string().nullable(),
   protocolName: string().nullable(),
   leaderId: string().nullable(),
   emptySinceMs: int64(),
-  members: array(struct({ memberId: string(), metadata: struct({ ...client, ...classic }), assignment: bytes() })),
+  members: array(struct({ memberId: string(), metadata: classicMetadata, assignment: bytes() })),
   isRebalancing: bool(),
+});
+
+/**
+ * The static member that has taken the place of one in its classic group's entry. Data format 4. Member ids are never
+ * reused, so this has no effect once the group is saved again.
+ */
+export const successorType = entryType(1003, "Successor", memberKey, {
+  successorId: string(),
+  metadata: classicMetadata,
 });
 
 const epochs = { epoch: int32(), targetEpoch: int32(), fingerprint: int64(), emptySinceMs: int64() };

@@ -33,6 +33,8 @@ import {
   readEntry,
   type StoredEntry,
   type StoredGroup,
+  successorEntry,
+  successorRemovals,
 } from "./group_store.ts";
 import { type AnyGroup, type ManagedGroup, type ManagedType, newGroup } from "./group_types.ts";
 import { IdleGroup } from "./idle_group.ts";
@@ -50,6 +52,8 @@ export interface GroupRegistryOptions {
   readonly random: Random;
   readonly topics: TopicView;
   readonly memory?: MemoryPool | undefined;
+  /** Returns whether every process on the volume can read the current data format. */
+  hasCurrentFormat(): boolean;
   /** Returns the session timeout of a group's members, in ms. */
   sessionTimeoutMs(group: ManagedGroup): number;
   /** Called after each command, with the group it was for. */
@@ -111,6 +115,11 @@ const MAX_RESTORED_OFFSETS = 256;
  * deleted, but readers estimate the cost of unpacking a group from its offsets alone.
  */
 const MAX_SPARE_DEPARTURES = 16;
+/**
+ * Up to this size, a group is saved whole when a static member restarts, so that `__consumer_offsets` shows the new
+ * member at once. In a larger one, a restart of all members would write too much: the square of their number.
+ */
+const MAX_REWRITTEN_MEMBERS = 32;
 /** The event loop runs whenever so many entries or groups have been loaded. */
 const LOADED_AT_ONCE = 4096;
 
@@ -280,7 +289,19 @@ export class GroupRegistry {
       save: () => {
         if (entry.group.type !== "classic") return;
         entry.group.hasUnsavedRemoval = false;
-        this.save(entry, [groupEntry(entry.group)]);
+        // The successors go last: until the group is durable, they are still needed.
+        this.save(entry, [groupEntry(entry.group), ...successorRemovals(groupId, entry.group.predecessors.values())]);
+        entry.group.predecessors.clear();
+      },
+      saveSuccessor: (formerId, member) => {
+        const { group } = entry;
+        if (group.type !== "classic") return;
+        // An older broker would skip the successor, and fence it.
+        if (group.members.size <= MAX_REWRITTEN_MEMBERS || !this.#options.hasCurrentFormat()) return effects.save();
+        const storedId = group.predecessors.get(formerId) ?? formerId;
+        group.predecessors.delete(formerId);
+        group.predecessors.set(member.memberId, storedId);
+        this.save(entry, [successorEntry(groupId, storedId, member)]);
       },
       answer: (give, refuse) => {
         // The broker's session may have ended while the request waited.
@@ -489,7 +510,7 @@ export class GroupRegistry {
       groups.set(groupId, loaded);
       if (stored.kind === "offset") loaded.offsets.set(this.#restoreOffset(stored));
       else if (stored.kind === "departures") loaded.hasDepartures = true;
-      else if (stored.kind === "pending-offset") (loaded.parts ??= []).push(stored);
+      else if (stored.kind === "pending-offset" || stored.kind === "successor") (loaded.parts ??= []).push(stored);
       else if (stored.kind === "group") {
         loaded.types = ["classic", ...loaded.types];
         if (stored.group.members.length > 0 || stored.group.isRebalancing) loaded.parts ??= [];
@@ -508,6 +529,10 @@ export class GroupRegistry {
       if (stored.kind === "pending-offset") this.hold(entry, stored.producerId, [this.#restoreOffset(stored)]);
     }
     for (const type of types) this.#restoreGroup(entry, type, parts);
+    const inUse = new Set(entry.group.type === "classic" ? entry.group.predecessors.values() : []);
+    const obsolete = parts.flatMap((one) => one.kind === "successor" && !inUse.has(one.memberId) ? one.memberId : []);
+    // A crash has cut their removal short.
+    if (obsolete.length > 0) void this.append({ entries: successorRemovals(entry.groupId, obsolete), apply() {} });
     this.saveChanges(entry);
     runAsClient(NO_CLIENT, () => this.#measure(entry));
     this.#arm(entry);
@@ -517,7 +542,7 @@ export class GroupRegistry {
   #restoreGroup(entry: GroupEntry, type: AnyGroup["type"], parts: readonly StoredEntry[]): void {
     const own = this.#find(removalOf({ type, groupId: entry.groupId }));
     if (type !== "classic") this.#restoreMembership(entry, type, [...own, ...parts]);
-    else if (own[0]?.kind === "group") this.#restoreClassic(entry, own[0].group);
+    else if (own[0]?.kind === "group") this.#restoreClassic(entry, own[0].group, parts);
   }
 
   /** Returns the entries that these tombstones would remove. */
@@ -542,7 +567,7 @@ export class GroupRegistry {
     return partitionOffsetOf(offset, topic, partition, toMonotonic(this.#options.clock, offset.committedAtMs));
   }
 
-  #restoreClassic(entry: GroupEntry, stored: StoredGroup): void {
+  #restoreClassic(entry: GroupEntry, stored: StoredGroup, parts: readonly StoredEntry[]): void {
     const nowMs = this.#options.clock.monotonicMs();
     const { group } = entry;
     if (group.type !== "classic") return;
@@ -552,8 +577,13 @@ export class GroupRegistry {
     group.leaderId = stored.leaderId;
     group.emptySinceMs = stored.emptySinceMs;
     group.state = stored.members.length > 0 ? "Stable" : "Empty";
+    const successors = new Map(parts.flatMap((one) => one.kind === "successor" ? [[one.memberId, one]] : []));
     for (const { memberId, metadata, assignment } of stored.members) {
-      group.restore(memberId, metadata, assignment, nowMs);
+      const successor = successors.get(memberId);
+      group.restore(successor?.successorId ?? memberId, successor?.metadata ?? metadata, assignment, nowMs);
+      if (successor === undefined) continue;
+      group.predecessors.set(successor.successorId, memberId);
+      if (stored.leaderId === memberId) group.leaderId = successor.successorId;
     }
     if (stored.isRebalancing) group.begin(true, nowMs, this.#options.clock.wallMs());
     else group.adopt(stored.protocolName);

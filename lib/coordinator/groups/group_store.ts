@@ -6,7 +6,7 @@ import { ZERO_UUID } from "../../protocol/schema.ts";
 import type { Journal, JournalEntry } from "../../storage/journal/journal.ts";
 import type { ClassicGroup } from "./classic/classic_group.ts";
 import type { MemberMetadata } from "./classic/group_member.ts";
-import { classicGroupType, departuresType, offsetType, pendingOffsetType } from "./entry_types.ts";
+import { classicGroupType, departuresType, offsetType, pendingOffsetType, successorType } from "./entry_types.ts";
 import { type MembershipEntry, readMembershipEntry } from "./membership_store.ts";
 import type { CommittedOffset } from "./offsets.ts";
 
@@ -25,6 +25,15 @@ export interface StoredGroup {
   readonly members: readonly StoredMember[];
   /** Whether the assignments are out of date, as after a member has left. */
   readonly isRebalancing: boolean;
+}
+
+/** The static member that has replaced `memberId` since its group was saved. */
+export interface StoredSuccessor {
+  readonly kind: "successor";
+  readonly groupId: string;
+  readonly memberId: string;
+  readonly successorId: string;
+  readonly metadata: MemberMetadata;
 }
 
 /** A decoded entry. */
@@ -46,6 +55,7 @@ export type StoredEntry =
     readonly offset: CommittedOffset;
   }
   | { readonly kind: "departures"; readonly groupId: string; readonly leftAtMs: ReadonlyMap<string, number> }
+  | StoredSuccessor
   | MembershipEntry;
 
 export function groupEntry(group: ClassicGroup): JournalEntry {
@@ -64,6 +74,15 @@ export function groupEntry(group: ClassicGroup): JournalEntry {
 
 export function groupRemoval(groupId: string): JournalEntry {
   return classicGroupType.encode({ groupId }, null);
+}
+
+/** @param memberId the id in the group's own entry */
+export function successorEntry(groupId: string, memberId: string, successor: StoredMember): JournalEntry {
+  return successorType.encode({ groupId, memberId }, { successorId: successor.memberId, metadata: successor.metadata });
+}
+
+export function successorRemovals(groupId: string, memberIds: Iterable<string>): JournalEntry[] {
+  return Array.from(memberIds, (memberId) => successorType.encode({ groupId, memberId }, null));
 }
 
 export function offsetEntry(groupId: string, topic: string, partition: number, offset: CommittedOffset): JournalEntry {
@@ -115,6 +134,8 @@ export function readEntry(entry: JournalEntry): StoredEntry | null {
   if (pending) return { kind: "pending-offset", ...pending.key, offset: withoutZeroId(pending.value) };
   const group = classicGroupType.decode(entry);
   if (group) return { kind: "group", ...group.key, group: group.value };
+  const successor = successorType.decode(entry);
+  if (successor) return { kind: "successor", ...successor.key, ...successor.value };
   const departures = departuresType.decode(entry);
   if (!departures) return readMembershipEntry(entry);
   const leftAtMs = new Map(departures.value.topics.map(({ topic, leftAtMs }) => [topic, leftAtMs]));

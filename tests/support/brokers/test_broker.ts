@@ -71,6 +71,7 @@ export class TestBroker {
       ...member?.connections,
     };
     const coordinators = createCoordinators(platform, {
+      hasCurrentFormat: () => true,
       ...storage,
       cluster,
       connections,

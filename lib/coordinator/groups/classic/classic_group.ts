@@ -56,6 +56,8 @@ export class ClassicGroup {
   hasUnsavedRemoval = false;
   /** The elected protocol as each member of the generation sent it, including members that have left since. */
   elected: MemberProtocol[] = [];
+  /** For the members that were saved apart from the group, by id: the id in the group's own entry. */
+  readonly predecessors = new Map<string, string>();
   readonly #members = new ClassicMembers();
   readonly members: ReadonlyMap<string, GroupMember> = this.#members.byId;
   readonly #pending = new ReservedMemberIds();
@@ -97,7 +99,9 @@ export class ClassicGroup {
 
   /** The approximate memory of the members and reserved ids. */
   get bytes(): number {
-    return this.#members.bytes + this.#pending.bytes + 2 * (this.protocolType?.length ?? 0);
+    // A successor is in the journal beside its predecessor.
+    const copies = 1 + this.predecessors.size / Math.max(1, 2 * this.members.size);
+    return Math.ceil(copies * this.#members.bytes) + this.#pending.bytes + 2 * (this.protocolType?.length ?? 0);
   }
 
   /** Whether the group has neither members nor reserved member ids. */
@@ -296,10 +300,13 @@ export class ClassicGroup {
     if (wasLeader) this.leaderId = newId;
     this.#wakeBy(member.renewSession(nowMs));
     const rebalances = this.state !== "Stable" || this.#members.electProtocol() !== this.protocolName;
-    if (rebalances) this.#startRound(nowMs, this.emptySinceMs);
-    // A coordinator that knew only the old id would fence the member.
-    this.effects.save();
-    if (rebalances) return this.#rejoin(member, request, answer, limits, nowMs);
+    // Either way, the change is saved: a coordinator that knew only the old id would fence the member.
+    if (rebalances) {
+      this.#startRound(nowMs, this.emptySinceMs);
+      this.effects.save();
+      return this.#rejoin(member, request, answer, limits, nowMs);
+    }
+    this.effects.saveSuccessor(old.memberId, member);
     const reply = joinReplyFor(this, member);
     if (!wasLeader || request.knowsSkipAssignment) {
       return this.#answers.sendJoin(answer, { ...reply, skipAssignment: wasLeader });

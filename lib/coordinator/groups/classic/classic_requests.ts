@@ -1,7 +1,7 @@
 /** Requests to a classic group, independent of the wire format, and the group's side effects. */
 
 import type { ErrorCode } from "../../../base/errors.ts";
-import type { MemberMetadata, MemberProtocol } from "./group_member.ts";
+import type { GroupMember, MemberMetadata, MemberProtocol } from "./group_member.ts";
 
 export type GroupState = "Empty" | "PreparingRebalance" | "CompletingRebalance" | "Stable";
 
@@ -9,6 +9,8 @@ export type GroupState = "Empty" | "PreparingRebalance" | "CompletingRebalance" 
 export interface GroupEffects {
   /** Saves the group. Later responses wait until the save is durable. */
   save(): void;
+  /** Like {@link save}, for a stable group whose only change is that `member` has replaced `formerId`. */
+  saveSuccessor(formerId: string, member: GroupMember): void;
   /** Calls `give` once all earlier saves are durable, or `refuse` if saving failed. */
   answer(give: () => void, refuse: (code: ErrorCode) => void): void;
   /** Called when a member replaces its protocols. `after` is empty if it leaves. */

@@ -18,6 +18,7 @@ import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 
 const effects = {
   save() {},
+  saveSuccessor() {},
   resubscribed() {},
   answer: (give: () => void) => give(),
   newMemberId: (prefix: string) => prefix,
