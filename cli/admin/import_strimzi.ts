@@ -13,7 +13,8 @@ export function importStrimziCommand({ terminal, readTextFile }: CommandContext)
     .argument("<FILE>", "YAML or JSON, as kubectl get prints it")
     .option("--cluster <NAME>", "name of the kaas cluster", "kaas")
     .action(async (file, { cluster }) => {
-      const { parseAllDocuments, stringify } = await import("yaml");
+      // In a bundle, the dynamic import of a CommonJS package has only a default export.
+      const { parseAllDocuments, stringify } = (await import("yaml")).default;
       const { depthProblem } = await import("../config_file.ts");
       const { convertStrimzi } = await import("../../lib/kubernetes/operator/strimzi.ts");
       try {

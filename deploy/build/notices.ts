@@ -2,8 +2,8 @@
 
 import { existsSync, readdirSync } from "node:fs";
 
-/** The console's pages import these, and the program carries them as text. */
-const FOR_BROWSER = ["preact", "uplot"];
+/** Compiles the console's pages, of which a bundle carries only the result. */
+const COMPILER = "sucrase@";
 
 interface Package {
   readonly name: string;
@@ -21,10 +21,7 @@ async function packagesOf(program: string): Promise<Package[]> {
   // `npmPackages` has all of the lock file, also what only tests use.
   const { modules, npmPackages }: { modules: { npmPackage?: string }[]; npmPackages: Record<string, Package> } =
     await info(program);
-  const used = new Set([
-    ...modules.flatMap(({ npmPackage }) => npmPackage ?? []),
-    ...Object.keys(npmPackages).filter((id) => FOR_BROWSER.includes(npmPackages[id].name)),
-  ]);
+  const used = new Set(modules.flatMap(({ npmPackage }) => npmPackage ?? []).filter((id) => !id.startsWith(COMPILER)));
   for (const id of used) for (const needed of npmPackages[id].dependencies) used.add(needed);
   const packages = Array.from(used, (id) => npmPackages[id]).filter(({ name }) => !name.startsWith("@types/"));
   return packages.sort((a, b) => a.name < b.name ? -1 : 1);

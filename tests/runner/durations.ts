@@ -65,6 +65,7 @@ export const CI_FILES: Readonly<Record<string, number>> = {
   "tests/clients/metrics/prometheus_test.ts": 35,
   "tests/clients/packaging/compose_test.ts": 16,
   "tests/clients/packaging/files_test.ts": 1,
+  "tests/clients/packaging/install_test.ts": 75,
   "tests/clients/packaging/package_test.ts": 200,
   "tests/clients/registry/serializers_test.ts": 45,
   "tests/clients/security/first_steps_test.ts": 46,

@@ -3,8 +3,13 @@
  * this when the console is first opened, so it needs no build step. A bundle carries the result beside its modules.
  */
 
+// `deno install` fetches only the packages that a module imports. Imports of types count, and stay out of bundles.
+import type {} from "preact";
 import type * as Sucrase from "sucrase";
-import type { WebFiles } from "./server/files.ts";
+import type {} from "uplot";
+
+/** Texts by path. */
+export type WebFiles = Record<string, string>;
 
 // Import by URL: for a bare name, Deno would query the registry when the console is first opened.
 const { transform }: typeof Sucrase = await import(import.meta.resolve("sucrase"));

@@ -1,4 +1,4 @@
-/** The workflow and the systemd unit, as their own tools judge them. */
+/** The workflow and the systemd unit, as their own tools judge them, and the npm manifest. */
 
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
@@ -31,3 +31,7 @@ Deno.test(
       execFileSync("systemd-analyze", ["security", "--offline=true", "--threshold=19", unit]);
     }),
 );
+
+Deno.test("package.json has the version of deno.json", () => {
+  assert.equal(JSON.parse(readSource("package.json")).version, JSON.parse(readSource("deno.json")).version);
+});

@@ -1,4 +1,4 @@
-/** The npm package under the other package managers, with their default settings. */
+/** The npm package under the other package managers, with their default settings, and npm's other uses of a git URL. */
 
 import assert from "node:assert/strict";
 import { installedFolder } from "../../support/clients/toolchain.ts";
@@ -38,4 +38,20 @@ Deno.test("The npm package works as a library and as a command", { ignore: node 
       assert.match(log, /"stopped"/);
     });
   }
+});
+
+Deno.test("npm builds kaas from a git URL", { ignore: node === null }, async (t) => {
+  using project = new NpmProject();
+  const url = await project.gitUrl();
+  const env = { npm_config_prefer_offline: "true", npm_config_audit: "false", npm_config_prefix: project.folder };
+
+  await t.step("for npx", async () => {
+    await project.says(`npx --yes ${url} --version`, env);
+    await project.checkCommand(`npx --yes ${url}`, env);
+  });
+
+  await t.step("for a global installation", async () => {
+    await project.says(`npm install --global --install-links ${url}`, env);
+    await project.checkCommand("kaas", { PATH: `${project.folder}/bin:${Deno.env.get("PATH")}` });
+  });
 });

@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { installedFolder } from "../../support/clients/toolchain.ts";
-import { until } from "../../support/processes/broker_process.ts";
 import { checkConsole } from "../../support/processes/console_check.ts";
 import { NpmProject } from "../../support/processes/npm_package.ts";
 import { freePort } from "../../support/processes/ports.ts";
@@ -52,47 +51,24 @@ Deno.test("The npm package installs and runs", { ignore: runners === null }, asy
   await t.step("the Testcontainers scripts start a broker that accepts records", () => testcontainers(project));
 });
 
-/** Runs a script until it is disposed. Resolves when its output matches. */
-async function serving(project: NpmProject, script: string, ready: RegExp) {
-  const child = project.spawn(`exec 2>&1; ${script}`);
-  let log = "";
-  let hasEnded = false;
-  const ended = child.stdout.pipeThrough(new TextDecoderStream())
-    .pipeTo(new WritableStream({ write: (text) => void (log += text) })).then(() => hasEnded = true);
-  await child.stderr.cancel();
-  await until(() => hasEnded || ready.test(log), `${ready}`, 90_000);
-  assert.match(log, ready);
-  return {
-    log: () => log,
-    async [Symbol.asyncDispose]() {
-      child.kill();
-      await Promise.all([ended, child.status]);
-    },
-  };
-}
-
 /** Leaves the package's file in the project. Only the port differs from a user's, and that through the environment. */
 async function quickStart(project: NpmProject): Promise<void> {
   const [install, start, talk] = codeBlocks(readSource("docs/getting-started/quick-start.md"), "sh");
   const [broker, test, ...untested] = commandsIn(sectionOf("README.md", "Run it"));
   assert.deepEqual(untested, []);
-  await project.says(
-    `mkdir -p user/clone user/bin
-    (cd "${repositoryFolder}"; ls | grep -vxE 'data|dist|kaas.*|node_modules|release|.*tmp' | tar -c --exclude=docs/node_modules -T -) | tar -x -C user/clone
-    ln -s $(type -P node npm npx sh env) user/bin`,
-    {},
-  );
+  await project.copyCheckout("user/clone");
+  await project.says("mkdir user/bin; ln -s $(type -P node npm npx sh env) user/bin", {});
   const address = `localhost:${freePort()}`;
   const asUser =
     `cd user; unset KAAS_TEST_CLIENTS; export PATH="$PWD/bin" DENO_DIR="$PWD/cache" npm_config_prefix="$PWD" npm_config_prefer_offline=true \\
     npm_config_globalconfig="$(npm config get globalconfig)" npm_config_audit=false KAAS_LISTEN=${address} KAAS_BOOTSTRAP=${address}; cd clone\n`;
   await project.says(asUser + install);
   {
-    await using _ = await serving(project, `${asUser}exec ${start}`, /kaas broker started/);
+    await using _ = await project.serving(`${asUser}exec ${start}`, /kaas broker started/);
     assert.equal(await project.says(asUser + talk), "hello\n");
   }
   {
-    await using _ = await serving(project, `${asUser}exec ${broker}`, /kaas broker started/);
+    await using _ = await project.serving(`${asUser}exec ${broker}`, /kaas broker started/);
     assert.equal(await project.says(`${asUser}kaas consume greetings`), "hello\n");
   }
   // The whole suite runs anyway, so one file is enough here.
@@ -104,7 +80,7 @@ async function quickStart(project: NpmProject): Promise<void> {
 async function commandLine(t: Deno.TestContext, project: NpmProject): Promise<void> {
   const bootstrap = `localhost:${freePort()}`;
   const onTerminal = `exec script -qec 'exec npx --offline kaas --listen ${bootstrap}' /dev/null`;
-  await using broker = await serving(project, onTerminal, /Try: .*\r\n/);
+  await using broker = await project.serving(onTerminal, /Try: .*\r\n/);
   const says = (script: string) => project.says(`export KAAS_BOOTSTRAP=${bootstrap}; ${script}`);
 
   await t.step("the command that the broker suggests at startup works", async () => {
@@ -188,7 +164,7 @@ async function testcontainers(project: NpmProject): Promise<void> {
     ["zookeeper-server-start; KAFKA_ZOOKEEPER_CONNECT=localhost:2181 $scripts/run", /\[KafkaServer id=1\] started/],
   ];
   for (const [start, ready] of starts) {
-    await using _ = await serving(project, `${common}; ${start}`, ready);
+    await using _ = await project.serving(`${common}; ${start}`, ready);
     await project.says(`echo a | kaas produce t --bootstrap localhost:${outer}`);
   }
 }

@@ -3,6 +3,8 @@
 import assert from "node:assert/strict";
 import { repositoryFolder } from "../source/source_files.ts";
 import { temporaryFolder } from "../volumes/temporary_folder.ts";
+import { until } from "./broker_process.ts";
+import { checkConsole } from "./console_check.ts";
 
 const TIMEOUT_S = 600;
 
@@ -46,6 +48,53 @@ export class NpmProject implements Disposable {
     const [out, err] = [stdout, stderr].map((bytes) => new TextDecoder().decode(bytes));
     assert.equal(code, 0, `${script}\n${out}${err}`);
     return out;
+  }
+
+  /** Runs a script until it is disposed. Resolves when its output matches. */
+  async serving(script: string, ready: RegExp, env = this.environment) {
+    const child = this.spawn(`exec 2>&1; ${script}`, env);
+    let log = "";
+    let hasEnded = false;
+    const ended = child.stdout.pipeThrough(new TextDecoderStream())
+      .pipeTo(new WritableStream({ write: (text) => void (log += text) })).then(() => hasEnded = true);
+    await child.stderr.cancel();
+    await until(() => hasEnded || ready.test(log), `${ready}`, 90_000);
+    assert.match(log, ready);
+    return {
+      log: () => log,
+      async [Symbol.asyncDispose]() {
+        child.kill();
+        await Promise.all([ended, child.status]);
+      },
+    };
+  }
+
+  /** Copies the checkout as it is, without what was built in it, into a folder of the project. */
+  async copyCheckout(folder: string): Promise<void> {
+    await this.says(
+      `mkdir -p ${folder}
+      (cd "${repositoryFolder}"; ls -A | grep -vxE '.git|data|dist|kaas.*|node_modules|release|.*tmp' | tar -c --exclude=docs/node_modules -T -) | tar -x -C ${folder}`,
+      {},
+    );
+  }
+
+  /** Commits a copy of the checkout to a new repository. Resolves to its git URL, quoted for a shell. */
+  async gitUrl(): Promise<string> {
+    await this.copyCheckout("origin");
+    await this.says(
+      "cd origin; git init -q; git add .; git -c user.name=kaas -c user.email=kaas@example.org commit -qm kaas",
+    );
+    return `"git+file://${this.folder}/origin"`;
+  }
+
+  /** Checks that a shell's `command` starts a broker with its console, and that the commands it suggests work. */
+  async checkCommand(command: string, env = this.environment): Promise<void> {
+    // The tests run in a task, and a user's shell does not.
+    const onTerminal =
+      `unset INIT_CWD; exec script -qec '${command} broker --data "$(mktemp -d -p .)" --listen localhost:0' /dev/null`;
+    await using broker = await this.serving(onTerminal, /Try: .*\r\n/, env);
+    assert.equal(await this.says(/Try: +(.*)/.exec(broker.log())![1], env), "hello\n");
+    await checkConsole(/Console: +(\S+)/.exec(broker.log())![1]);
   }
 
   [Symbol.dispose](): void {

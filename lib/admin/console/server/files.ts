@@ -1,7 +1,6 @@
 /** Serves the pages' files from memory. No request names a path on disk. */
 
-/** Texts by path. */
-export type WebFiles = Record<string, string>;
+import type { WebFiles } from "../build.ts";
 
 /** In a bundle, this file beside the modules holds the {@link WebFiles}. */
 export const BUNDLED_FILES = "console.json";
