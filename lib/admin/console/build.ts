@@ -4,9 +4,10 @@
  */
 
 // `deno install` fetches only the packages that a module imports. Imports of types count, and stay out of bundles.
-import type {} from "preact";
+// These name manifests, since the packages' own types would declare the browser's globals in all of kaas.
+import type {} from "preact/package.json";
 import type * as Sucrase from "sucrase";
-import type {} from "uplot";
+import type {} from "uplot/package.json";
 
 /** Texts by path. */
 export type WebFiles = Record<string, string>;

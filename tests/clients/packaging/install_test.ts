@@ -70,6 +70,7 @@ const WHILE_SERVING: readonly Use[] = [
   "kaas profiles list",
   "kaas profiles delete p",
   "kaas perf --duration 100ms --rate 100",
+  "kaas clients",
   "kaas cluster",
   "kaas brokers",
   "kaas partitions",
@@ -149,7 +150,7 @@ Deno.test("deno install makes a command that serves a record and the console", a
   await project.copyCheckout("clone");
   const blocks = codeBlocks(readSource("docs/getting-started/quick-start.md"), "sh");
   const install = blocks.find((block) => block.startsWith("deno install"));
-  const environment = { DENO_INSTALL_ROOT: `${project.folder}/root` };
+  const environment = { DENO_INSTALL_ROOT: `${project.folder}/installed` };
   await project.says(`cd clone; ${install}`, environment);
-  await project.checkCommand("kaas", { PATH: `${project.folder}/root/bin:${Deno.env.get("PATH")}` });
+  await project.checkCommand("kaas", { PATH: `${project.folder}/installed/bin:${Deno.env.get("PATH")}` });
 });

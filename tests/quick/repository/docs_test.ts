@@ -105,7 +105,7 @@ Deno.test("Every task that the docs name is in deno.json, and every task of deno
 });
 
 Deno.test("The docs, the Dockerfile and the CI script pin the same version of Deno", () => {
-  const versions = [...docs, "Dockerfile", ".ci/run", ".github/workflows/ci.yaml", "deploy/npm/manifest.json"].flatMap((
+  const versions = [...docs, "Dockerfile", ".ci/run", ".github/workflows/ci.yaml", "package.json"].flatMap((
     path,
   ) => [...readSource(path).matchAll(/deno(?:@|_version=|": ")(\d+\.\d+\.\d+)/g)].map(([, version]) => version));
   assert.equal(new Set(versions).size, 1);

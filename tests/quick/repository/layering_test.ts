@@ -89,11 +89,13 @@ const packages: Record<string, readonly string[]> = {
   "node-forge": ["lib/security/tls"],
   "preact": [pages],
   "preact/hooks": [pages],
+  "preact/package.json": ["lib/admin/console"],
   "protobufjs": ["lib/base/observability"],
   "re2js": ["lib/coordinator/groups/regex"],
   "snappyjs": ["lib/protocol/records"],
   "sucrase": ["lib/admin/console"],
   "uplot": [pages],
+  "uplot/package.json": ["lib/admin/console"],
   "yaml": ["cli"],
   "zod": [
     "lib/storage",

@@ -71,7 +71,6 @@ export class TestBroker {
       ...member?.connections,
     };
     const coordinators = createCoordinators(platform, {
-      hasCurrentFormat: () => true,
       ...storage,
       cluster,
       connections,
