@@ -13,6 +13,7 @@ import {
   type TopicIdentity,
 } from "../../../lib/cluster/topics/topic_store.ts";
 import { BrokerConfig } from "../../../lib/config/broker_config.ts";
+import { Accounts } from "../../../lib/security/authentication/accounts.ts";
 import { UserStore } from "../../../lib/security/authentication/user_store.ts";
 import { QuotaStore } from "../../../lib/security/quotas/quota_store.ts";
 import type { Disk } from "../../../lib/volume/disk/disk.ts";
@@ -59,10 +60,11 @@ export async function loadState(place: StatePlace, config = BrokerConfig.of()) {
   const quotaStore = await QuotaStore.load(options);
   const store = new FolderTopicStore(options);
   const users = new UserStore(options);
+  const accounts = new Accounts({ clock, users, tokens: null });
   return {
     config,
     lock: options.lock,
-    authentication: { users, tokens: null, reloadTls: () => Promise.resolve([]) },
+    authentication: { users, accounts, tokens: null, reloadTls: () => Promise.resolve([]) },
     configStore,
     quotaStore,
     store,
