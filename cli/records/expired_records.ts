@@ -20,13 +20,14 @@ export function expiryCheck(
   client: ClusterClient,
   clock: Clock,
   topic: string,
+  requireTopic: () => Promise<unknown>,
 ): (records: readonly NewRecord[]) => Promise<void> {
   let retention: Retention | undefined;
   return async (records) => {
     let oldestMs = Infinity;
     for (const { timestamp = -1 } of records) if (timestamp >= 0) oldestMs = Math.min(oldestMs, Number(timestamp));
     if (oldestMs === Infinity) return;
-    retention ??= await retentionOf(client, topic);
+    retention ??= await requireTopic().then(() => retentionOf(client, topic));
     if (clock.wallMs() - oldestMs <= retention.maxAgeMs) return;
     throw new CommandFailure(
       `a record of ${new Date(oldestMs).toISOString()} is past ${retention.text}, and would be deleted at once. ` +

@@ -63,12 +63,13 @@ export async function produce(
   const count = await withCluster(context, options, async (client) => {
     const reading = { topic, layout: await encodingLayout(client, plainLayout, options), text: textRulesOf(options) };
     const leaders = client.leaders();
-    await createIfMissing(client, leaders.clock, topic);
-    await leaders.partitionsOf(topic);
-    if (isTyped) terminal.err("Type one record per line. Ctrl-D ends.\n");
+    let creation: Promise<unknown> | undefined;
+    // A file that is refused leaves no new topic behind.
+    const requireTopic = () =>
+      creation ??= createIfMissing(client, leaders.clock, topic).then(() => leaders.partitionsOf(topic));
     const writer = new RecordWriter(leaders, systemRandom, topic, Compression[options.compression ?? "none"]);
     const bar = new ProgressBar(terminal, leaders.clock, inputs.reduce((sum, { size }) => sum + size, 0));
-    const refuseExpired = expiryCheck(client, leaders.clock, topic);
+    const refuseExpired = expiryCheck(client, leaders.clock, topic, requireTopic);
     const writeAll = async () => {
       // A pipe has no size, and can be read only once.
       for (const { name } of inputs.filter(({ size }) => size < Infinity)) {
@@ -77,6 +78,8 @@ export async function produce(
           if (!options.yes) await refuseExpired(records);
         }
       }
+      await requireTopic();
+      if (isTyped) terminal.err("Type one record per line. Ctrl-D ends.\n");
       for (const input of inputs) {
         const read = readRecords(input, reading, skipped);
         for await (const { records, bytes } of input.size < Infinity ? oneAhead(read) : read) {

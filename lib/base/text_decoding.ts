@@ -70,7 +70,8 @@ function unfinishedBytes(bytes: Buffer): number {
 }
 
 function* checked(bytes: Buffer): Generator<Buffer> {
-  const isText = (part: Buffer) => isUtf8(part) && !part.includes(0);
+  // Buffer's own search is several times slower.
+  const isText = (part: Buffer) => isUtf8(part) && !Uint8Array.prototype.includes.call(part, 0);
   if (isText(bytes)) return yield bytes;
   let start = 0;
   for (let end; (end = bytes.indexOf(LF, start)) >= 0 && isText(bytes.subarray(start, end));) start = end + 1;

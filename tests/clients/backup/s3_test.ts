@@ -183,7 +183,7 @@ async function requests({ url, environment }: S3Server): Promise<void> {
   await store.delete("data/1");
   await assert.rejects(store.get("data/1"), { problem: "missing" });
   await assert.rejects((await open("s3://other")).get("data/1"), { problem: "unavailable", message: /NoSuchBucket/ });
-  await assert.rejects((await open(url, { AWS_SECRET_ACCESS_KEY: "x" })).get("data/1"), { problem: "unavailable" });
+  await assert.rejects((await open(url, { AWS_SECRET_ACCESS_KEY: "x" })).get("data/1"), { problem: "refused" });
 }
 
 async function trouble(s3: S3Server): Promise<void> {

@@ -9,6 +9,7 @@ import { TransactionalClient } from "../../support/clients/transactional_client.
 import { until } from "../../support/processes/broker_process.ts";
 import { run } from "../../support/processes/command_line.ts";
 import { freePort } from "../../support/processes/ports.ts";
+import { temporaryFile } from "../../support/volumes/temporary_folder.ts";
 
 function commandsOf(wire: WireBroker) {
   const start = (command: string, ...input: (string | Uint8Array)[]) =>
@@ -233,4 +234,15 @@ Deno.test("Without a terminal, admin commands print plain text in a fixed order"
     assert.equal(await says(`admin ${command}`), out);
   }
   for (const command of ["cluster", "brokers"]) assert.doesNotMatch(await says(`admin ${command}`), / -[\s,]/);
+});
+
+Deno.test("kaas produce creates no topic for a file that it refuses", async () => {
+  await using wire = await WireBroker.start();
+  using file = temporaryFile("bad.jsonl");
+  await Deno.writeTextFile(file.path, '{"value":"a"}\nnonsense\n');
+  const streams = processStreams;
+  const { code, err } = await run(["produce", "new", file.path, "--json", "-b", `127.0.0.1:${wire.port}`], { streams });
+  assert.match(err, /line 2/);
+  assert.equal(code, 1);
+  await commandsOf(wire).fails(1, /there is no topic new/, "consume new");
 });
