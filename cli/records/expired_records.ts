@@ -27,7 +27,10 @@ export function expiryCheck(
     let oldestMs = Infinity;
     for (const { timestamp = -1 } of records) if (timestamp >= 0) oldestMs = Math.min(oldestMs, Number(timestamp));
     if (oldestMs === Infinity) return;
-    retention ??= await requireTopic().then(() => retentionOf(client, topic));
+    if (!retention) {
+      await requireTopic();
+      retention = await retentionOf(client, topic);
+    }
     if (clock.wallMs() - oldestMs <= retention.maxAgeMs) return;
     throw new CommandFailure(
       `a record of ${new Date(oldestMs).toISOString()} is past ${retention.text}, and would be deleted at once. ` +
