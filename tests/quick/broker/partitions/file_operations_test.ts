@@ -1,4 +1,4 @@
-/** Counts a partition's file operations against the budgets in the docs, and tries the shortcuts that would be unsafe. */
+/** Counts a partition's file operations against the budgets in `file_operations.md`, and tries unsafe shortcuts. */
 
 import assert from "node:assert/strict";
 import type { AssignedPartition } from "../../../../lib/broker/partitions/partition.ts";
@@ -22,7 +22,7 @@ const BUSY_PARTITIONS = WAL_LIMITS.visitsPerSecond + 2;
 
 /** Returns the operations that a section of the page lists, sorted. */
 function budgetOf(heading: string): string[] {
-  const page = Deno.readTextFileSync(`${repositoryFolder}/docs/internals/file-operations.md`);
+  const page = Deno.readTextFileSync(`${repositoryFolder}/tests/quick/broker/partitions/file_operations.md`);
   const section = page.split("\n## ").find((text) => text.startsWith(`${heading}\n`))!;
   const cells = section.match(/^\|[^|]*/gm)!.join();
   return [...cells.matchAll(/(?:(\d) )?`(\w+)`/g)].flatMap(([, count = 1, name]) => Array(+count).fill(name)).sort();
