@@ -5,10 +5,8 @@ import { Argument, Command } from "@commander-js/extra-typings";
 import { version } from "../../lib/base/version.ts";
 import { readSource } from "../../tests/support/source/source_files.ts";
 import type { Results, Section } from "../results/figures.ts";
-import { keyed, keyedNfs } from "../results/keyed.ts";
+import { keyed } from "../results/keyed.ts";
 import { busyFailover, fullFailover, smallFailover } from "../results/lost_broker.ts";
-import { large, restart } from "../results/many_partitions.ts";
-import { nodes } from "../results/nodes.ts";
 import { labelOf, resultFiles } from "../results/page.ts";
 import { producerPerf } from "../results/producer_perf.ts";
 import { inThreeRounds, type Measure } from "../results/rows.ts";
@@ -23,30 +21,24 @@ const sections: Record<string, Measure> = {
   replicated,
   keyed,
   sync,
-  "keyed-nfs": inThreeRounds(keyedNfs),
   queues,
   "small-failover": inThreeRounds(smallFailover),
   "busy-failover": inThreeRounds(busyFailover),
   "full-failover": inThreeRounds(fullFailover),
-  nodes: inThreeRounds(nodes),
   start,
-  restart: inThreeRounds(restart),
-  large: inThreeRounds(large),
 };
-/** Measured only when named. */
-const OPTIONAL = ["large"];
 
 const FIGURES = "bench/results/figures.json";
 
 export const resultsBenchmark = new Command("results")
-  .description("The published figures and their chart, in about two hours")
-  .addArgument(new Argument("[section...]", `by default all but ${OPTIONAL.join(", ")}`).choices(Object.keys(sections)))
+  .description("The published figures and their chart, in about an hour")
+  .addArgument(new Argument("[section...]", "by default all").choices(Object.keys(sections)))
   .option("--small", "only try the sections out, and save nothing", false)
   .option("--render", "write the page from the saved figures, and measure nothing")
   .action(async (named, { small, render }) => {
     if (render) return save({});
     const tools = await findTools();
-    for (const name of named.length > 0 ? named : Object.keys(sections).filter((name) => !OPTIONAL.includes(name))) {
+    for (const name of named.length > 0 ? named : Object.keys(sections)) {
       const startMs = performance.now();
       const section = await withBrokers(tools, (brokers) => sections[name]({ tools, brokers, isSmall: small }));
       if (!small) save({ [name]: { ...section, measured: circumstances(section) } });

@@ -8,7 +8,7 @@ const ROWS = { "small-failover": "12", "full-failover": "50, with 2 GB", "busy-f
 
 const seconds = new Intl.NumberFormat("en", { maximumSignificantDigits: 2 }).format;
 
-/** Returns the README with its only table replaced. */
+/** Returns the README with that table replaced. */
 export function withCurrentWaits(readme: string, results: Results): string {
   const waitsIn = (section: string) =>
     FAULTS.map((fault) => {
@@ -20,5 +20,8 @@ export function withCurrentWaits(readme: string, results: Results): string {
     ["---", ...FAULTS.map(() => "---:")],
     ...Object.entries(ROWS).map(([section, heading]) => [heading, ...waitsIn(section)]),
   ];
-  return readme.replace(/(^\|.*\n)+/m, rows.map((cells) => `| ${cells.join(" | ")} |\n`).join(""));
+  return readme.replace(
+    /^\| The broker's partitions .*\n(\|.*\n)+/m,
+    rows.map((cells) => `| ${cells.join(" | ")} |\n`).join(""),
+  );
 }

@@ -13,7 +13,7 @@ const script = fileURLToPath(new URL("kube-lab", import.meta.url));
 export const TIMEOUT_MS = 600_000;
 export const BOOTSTRAP = "kaas-bootstrap.kaas.svc:9092";
 /** Cordoned and never made to fail, so that clients outlive all faults. */
-export const CLIENT_NODE = "n4";
+const CLIENT_NODE = "n4";
 
 export function canRunLab(): boolean {
   const hasTools = succeeds(
