@@ -26,7 +26,7 @@ import { memoryLimit, spareDescriptor } from "../lib/volume/disk/machine.ts";
 import { realDisk } from "../lib/volume/disk/real_disk.ts";
 import { adviceIfFull } from "../lib/volume/isolation/ballast.ts";
 import { isControllerOnly, type SettingSources, type StartSettings } from "./broker_settings.ts";
-import { type CommandContext, type SetExitCode, unlessStopped } from "./command_context.ts";
+import { type CommandContext, isSwitchedOn, type SetExitCode, unlessStopped } from "./command_context.ts";
 import { runController } from "./controller.ts";
 import { exitCode } from "./exit.ts";
 import { warnOfLostRecords } from "./kafka/image_volumes.ts";
@@ -56,7 +56,7 @@ or beside one that only a broker has, such as KAFKA_LISTENERS. A file is YAML or
 SIGTERM or SIGINT stops the broker cleanly; another signal, a second or more later, exits immediately.`,
     )
     .action(async (flags: Record<string, unknown>) => {
-      const secure = flags.secure === true || !/^(false|0|)$/i.test(context.environment.KAAS_SECURE ?? "");
+      const secure = flags.secure === true || isSwitchedOn(context.environment, "KAAS_SECURE");
       // The volume may hang while the former settings are read, and a signal from then on must not be lost.
       let stopSignal: Promise<string> | undefined;
       const nextStopSignal = () => stopSignal ??= context.nextStopSignal();

@@ -1,6 +1,7 @@
 /** A command's access to its process. Injected, so that tests can run commands in-process. */
 
 import { finishesWithin, systemClock } from "../lib/base/clock.ts";
+import { UsageError } from "../lib/base/command_errors.ts";
 import type { ExitCode } from "./exit.ts";
 import type { Streams } from "./streams.ts";
 import type { Terminal } from "./terminal.ts";
@@ -30,6 +31,14 @@ export interface CommandContext {
   readonly nextStopSignal: () => Promise<string>;
   /** Passes unhandled errors to `report` instead of exiting. A bug in one request must not take all partitions down. */
   readonly reportUnhandled: (report: (error: unknown) => void) => void;
+}
+
+/** Reads a variable that stands for a flag without a value. @throws {UsageError} */
+export function isSwitchedOn(environment: CommandContext["environment"], name: string): boolean {
+  const text = environment[name]?.trim() ?? "";
+  if (/^(true|yes|on|1)$/i.test(text)) return true;
+  if (/^(false|0|)$/i.test(text)) return false;
+  throw new UsageError([`${name}: ${JSON.stringify(text)} is not accepted, expected true or false`]);
 }
 
 /** How long a start may continue after a stop signal, so that it can be followed by a clean shutdown. */

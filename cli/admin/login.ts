@@ -10,7 +10,7 @@ import { parseProperties } from "../../lib/config/properties.ts";
 import { MAX_SETTINGS } from "../../lib/config/settings.ts";
 import type { Connect } from "../../lib/network/client/connection.ts";
 import { readInputText } from "../../lib/volume/disk/input_file.ts";
-import type { CommandContext } from "../command_context.ts";
+import { type CommandContext, isSwitchedOn } from "../command_context.ts";
 import { settingWithHome } from "../home_paths.ts";
 import { processTerminal } from "../terminal.ts";
 import { isClientSetting, meantName } from "./client_names.ts";
@@ -148,7 +148,8 @@ async function settingsOf(
     settings["sasl.password"] ??= await askPassword(`Password of ${user}`, "--login-password-file");
   }
   let protocol = (settings["security.protocol"] ?? "PLAINTEXT").toUpperCase();
-  if ((given("tls") ?? "false") !== "false" || given("tlsCa") || given("tlsCert") || given("tlsKey")) {
+  const isTls = options.tls ?? isSwitchedOn(environment, "KAAS_CLIENT_TLS");
+  if (isTls || given("tlsCa") || given("tlsCert") || given("tlsKey")) {
     protocol = protocol.replace("PLAINTEXT", "SSL");
   }
   if (user || tokenFile) protocol = protocol.replace(/^(SASL_)?/, "SASL_");

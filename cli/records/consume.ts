@@ -179,10 +179,11 @@ async function refuseTimeAsOffset(
 ): Promise<void> {
   const offset: number = Object(position).offset;
   const timeMs = [offset, offset * 1000].find((ms) => ms >= Date.UTC(2001, 0) && ms < Date.UTC(2100, 0));
-  if (timeMs === undefined) return;
+  const time = timeMs ? `@${timeMs}` : /^(20\d\d)(0\d|1[0-2])([0-3]\d)$/.exec(`${offset}`)?.slice(1).join("-");
+  if (time === undefined) return;
   const ends = await offsetsAt(client.leaders(), await topicsAndPartitions(client, names, "TOPIC"), LATEST);
   if (ends.some((end) => end >= offset)) return;
-  throw new UsageError([`${flag}: no partition reaches offset ${offset}; for the time, write @${timeMs}`]);
+  throw new UsageError([`${flag}: no partition reaches offset ${offset}; for the time, write ${time}`]);
 }
 
 /** Prints records until the queue has none to give, or with `follows` until a signal. */

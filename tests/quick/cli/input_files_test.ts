@@ -69,6 +69,12 @@ Deno.test("A near miss in a properties file stops the start, and other names do 
   assert.equal(ignored.length, 3);
 });
 
+Deno.test("A variable that switches something on is refused unless it clearly says so, or the opposite", async () => {
+  const broker = await run(["broker"], { environment: { KAAS_SECURE: "no" } });
+  assert.match(broker.err, /KAAS_SECURE: "no" is not accepted, expected true or false/);
+  await assert.rejects(connectionOf(contextOf({ KAAS_CLIENT_TLS: "flase" }), {}), /expected true or false/);
+});
+
 Deno.test("No setting of Kafka counts as a near miss", async () => {
   const rows = await Deno.readTextFile(new URL("../../golden/kafka_settings.tsv", import.meta.url));
   const names = new Set(rows.split("\n").filter((row) => row.startsWith("broker\t")).map((row) => row.split("\t")[1]));

@@ -57,6 +57,7 @@ Deno.test("produce --json takes headers as pairs, and consume refuses a time in 
   for (const time of ["1769860800", "1769860800000"]) {
     assert.match((await start(wire, `consume t --from ${time}`).ended).err, /for the time, write @1769860800000\n/);
   }
+  assert.match((await start(wire, "consume t --from 20260131").ended).err, /for the time, write 2026-01-31\n/);
 });
 
 Deno.test("schemas register reads A.AVSC in UTF-16, and refuses a file that does not decode", async () => {
