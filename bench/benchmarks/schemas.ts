@@ -174,7 +174,7 @@ async function measure(baseline: string | undefined): Promise<void> {
   programs.push([
     "kaas's HTTP server, with a fixed answer",
     `${imported("observability/http_server.ts")}.serveHttp({
-      hostname, port, clock: ${imported("clock.ts")}.systemClock, maxConnections: () => 100, maxWaitMs: 5000,
+      hostname, port, clock: ${imported("clock.ts")}.systemClock, maxConnections: () => 100,
       answer: async () => ({ status: 200, headers: { "content-type": "application/json" }, text: body }),
     })`,
   ]);

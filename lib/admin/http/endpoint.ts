@@ -10,10 +10,8 @@ import type { BrokerConfig } from "../../config/broker_config.ts";
 import { listenerSecurities, type ListenerSecurity } from "../../config/listener_security.ts";
 import type { HttpAddress } from "./address.ts";
 
-/** The default connection limit; a browser opens up to six. At the limit, idle connections are closed to make room. */
+/** The default connection limit; a browser opens up to six. */
 export const FEW_CONNECTIONS = 256;
-/** Longer than a large registry takes to load, and shorter than clients wait for a response. */
-const MAX_WAIT_MS = 5000;
 
 interface Answerer extends Pick<HttpOptions, "answer"> {
   close?(): void;
@@ -75,7 +73,7 @@ function listen(options: EndpointOptions, loginListeners: readonly ListenerSecur
   };
   const answer = async (request: HttpRequest, clientHost: string) =>
     await (await (answerer ??= options.load(loginListeners, isLocal))).answer(request, clientHost);
-  const limits = { maxConnections, maxWaitMs: MAX_WAIT_MS, reportLimit: broker.reportLimit };
+  const limits = { maxConnections, reportLimit: broker.reportLimit };
   const serve = (port: number) =>
     serveHttp({ name, clock: systemClock, hostname, port, tls, ...limits, answer, onError });
   let server: HttpServer;

@@ -42,8 +42,6 @@ export type HealthAccess = (
 
 const CLOSE_MS = 2000;
 const MAX_CONNECTIONS = 64;
-/** Well below the timeout of the probes in the chart and the manifests. */
-const MAX_WAIT_MS = 1000;
 
 /** Serves health checks until the server is closed. @throws {Error} when the address cannot be listened on */
 export function serveHealth(
@@ -65,7 +63,6 @@ export function serveHealth(
       port,
       tls,
       maxConnections: () => MAX_CONNECTIONS,
-      maxWaitMs: MAX_WAIT_MS,
       reportLimit,
       answer,
       onError: () => text(500, "failed"),

@@ -1,20 +1,19 @@
 /**
  * HTTP/1.1 on one accepted socket, by `node:http`, and for HTTPS `node:tls`.
  *
- * A connection takes bounded memory. Its requests are answered one at a time, each piece of a response waits until the
- * one before has left, and the socket is not read while earlier input is waiting.
+ * A connection takes bounded memory. Its requests are answered one at a time, few may wait for their turn, and each piece
+ * of a response waits until the one before has left.
  */
 
 import { Buffer } from "node:buffer";
 import { type IncomingMessage, Server, type ServerResponse } from "node:http";
 import { Duplex } from "node:stream";
 import { createSecureContext, type SecureContext, TLSSocket } from "node:tls";
-import { yieldToEventLoop } from "../clock.ts";
 import type { HttpHandler, HttpRequest, HttpTls, TextResponse } from "./http_handler.ts";
 
 const READ_BYTES = 16 * 1024;
-/** `node:http` parses all requests in its input at once, so it gets this much at a time. */
-const PARSE_BYTES = 1024;
+/** `node:http` reads ahead without limit, so a connection with more unanswered requests than this is closed. */
+const MAX_PIPELINED = 32;
 
 /** Parses the sockets that it is given, and has no port of its own. */
 class Parser extends Server {
@@ -35,8 +34,6 @@ const secureContexts = new WeakMap<HttpTls["identity"], SecureContext>();
 export interface HttpConnectionOptions extends HttpHandler {
   readonly clientHost: string;
   readonly tls?: HttpTls | undefined;
-  /** Asked before each response. If false, the connection ends after that response. */
-  keepsAlive(): boolean;
   /** Called when a request has arrived, and when its response has left. */
   onActivity(): void;
   onClose(): void;
@@ -44,81 +41,56 @@ export interface HttpConnectionOptions extends HttpHandler {
 
 /** Serves a socket from its creation until either side closes. */
 export class HttpConnection {
-  /** The requests whose responses have not left yet. The first is being answered. */
-  readonly #pending: { readonly request: IncomingMessage; readonly response: ServerResponse }[] = [];
+  readonly clientHost: string;
+  readonly #tcp: Duplex;
   /** What `node:http` reads and writes. */
   readonly #plain: Duplex;
-  /** Resolves when all input so far has been parsed. */
-  #parsed = Promise.resolve();
-  #isAnswering = false;
-  #onInputConsumed = () => {};
+  /** The number of requests whose responses have not left yet. */
+  #unanswered = 0;
 
   constructor(socket: Deno.Conn, private readonly options: HttpConnectionOptions) {
-    // A paused TLS socket would continue decrypting into memory, so the wait for the parser is below TLS.
-    const tcp = streamOf(socket, () => this.#parsed);
-    const source = options.tls ? decrypted(tcp, options.tls, () => this.close()) : tcp;
-    this.#plain = new Duplex({
-      read() {},
-      // `node:http` ends some responses with an empty write, which a TLS socket would never finish.
-      write: (bytes, _encoding, done) => void (bytes.length > 0 ? source.write(bytes, done) : done()),
-      final: (done) => void source.end(done),
-      destroy(error, done) {
-        source.destroy();
-        tcp.destroy();
-        done(error);
-      },
-    });
-    source.on("data", (bytes) => this.#parsed = this.#parsed.then(() => this.#parse(bytes)));
-    source.on("end", () => this.#parsed.then(() => this.#plain.push(null)));
-    this.#plain.on("resume", () => this.#onInputConsumed());
-    for (const stream of new Set([tcp, source, this.#plain])) {
+    this.clientHost = options.clientHost;
+    this.#tcp = streamOf(socket).once("close", options.onClose);
+    this.#plain = options.tls ? decrypted(this.#tcp, options.tls) : this.#tcp;
+    for (const stream of new Set([this.#tcp, this.#plain])) {
       for (const event of ["error", "close"]) stream.on(event, () => this.close());
     }
-    tcp.once("close", options.onClose);
     connections.set(this.#plain, this);
     parser.emit("connection", this.#plain);
   }
 
   /** Whether a request has arrived whose response has not left completely. */
   get isBusy(): boolean {
-    return this.#pending.length > 0;
+    return this.#unanswered > 0;
   }
 
   /** Closes the socket at once. */
   close(): void {
     this.#plain.destroy();
+    this.#tcp.destroy();
   }
 
   /** Called by `node:http` with each request. */
   receive(request: IncomingMessage, response: ServerResponse): void {
-    this.#pending.push({ request, response });
-    if (!this.#isAnswering) void this.#answerPending();
+    if (++this.#unanswered > MAX_PIPELINED || this.#plain.destroyed) return this.close();
     this.options.onActivity();
-  }
-
-  async #answerPending(): Promise<void> {
-    this.#isAnswering = true;
-    while (this.#pending.length > 0 && !this.#plain.destroyed) {
-      const [{ request, response }] = this.#pending;
-      await this.#answer(request, response).catch(() => this.close());
-      // Discards the part of the body that the handler has not read.
-      request.resume();
-      this.#pending.shift();
-      this.#onInputConsumed();
-      this.options.onActivity();
-      if (this.#pending.length > 0) await yieldToEventLoop();
-    }
-    this.#isAnswering = false;
+    const answer = () => void this.#answer(request, response).catch(() => this.close());
+    // A pipelined response gets the socket when the one before has left.
+    if (response.socket) answer();
+    else response.once("socket", answer);
   }
 
   /** Resolves when the response has left, or the connection has closed. */
   async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const { answer, onError, clientHost, keepsAlive } = this.options;
+    const { answer, onError, onActivity } = this.options;
     const closed = new Promise((resolve) => response.once("close", resolve));
-    const reply = await answer(this.#requestOf(request), clientHost).catch(onError);
-    if (!keepsAlive()) response.setHeader("connection", "close");
+    const reply = await answer(this.#requestOf(request), this.clientHost).catch(onError);
     if (reply instanceof Response) await sendStream(reply, response, closed);
     else await sendText(reply, response, closed);
+    // Discards the part of the body that the handler has not read.
+    request.resume();
+    this.#unanswered--;
+    onActivity();
   }
 
   #requestOf(request: IncomingMessage): HttpRequest {
@@ -133,16 +105,6 @@ export class HttpConnection {
         return ReadableStream.from(request.iterator({ destroyOnReturn: false }));
       },
     };
-  }
-
-  /** Passes input to `node:http`, but not while a request waits for its turn, or a body for its reader. */
-  async #parse(bytes: Uint8Array): Promise<void> {
-    for (let at = 0; at < bytes.length; at += PARSE_BYTES) {
-      while (this.#pending.length > 1 || this.#plain.isPaused()) {
-        await new Promise<void>((resolve) => this.#onInputConsumed = resolve);
-      }
-      if (!this.#plain.destroyed) this.#plain.push(bytes.subarray(at, at + PARSE_BYTES));
-    }
   }
 }
 
@@ -175,18 +137,24 @@ async function sendStream(reply: Response, response: ServerResponse, closed: Pro
 }
 
 /** Returns the plain side of a client's connection, before the handshake. */
-function decrypted(tcp: Duplex, { identity, policy }: HttpTls, refuse: () => void): TLSSocket {
+function decrypted(tcp: Duplex, { identity, policy }: HttpTls): TLSSocket {
   const { cert, key } = identity;
   const secureContext = secureContexts.get(identity) ?? createSecureContext({ cert, key, ...policy.versions });
   secureContexts.set(identity, secureContext);
   const socket = new TLSSocket(tcp, { isServer: true, secureContext });
+  // A paused TLS socket would continue decrypting into memory.
+  const follow = () => socket.isPaused() ? tcp.pause() : tcp.resume();
+  socket.on("pause", follow).on("resume", follow);
+  // `node:http` ends some responses with an empty write, which a TLS socket would never finish.
+  const write = socket._write.bind(socket);
+  socket._write = (bytes, encoding, done) => bytes.length > 0 ? write(bytes, encoding, done) : done();
   return socket.once("secure", () => {
-    if (policy.unwanted.includes(socket.getCipher().standardName)) refuse();
+    if (policy.unwanted.includes(socket.getCipher().standardName)) socket.destroy();
   });
 }
 
 /** Gives a Deno socket the interface of a Node.js stream, which closes when its writer has ended. */
-function streamOf(socket: Deno.Conn, beforeRead: () => Promise<void>): Duplex {
+function streamOf(socket: Deno.Conn): Duplex {
   const buffer = new Uint8Array(READ_BYTES);
   const writeAll = async (bytes: Uint8Array) => {
     for (let at = 0; at < bytes.length;) at += await socket.write(bytes.subarray(at));
@@ -194,7 +162,6 @@ function streamOf(socket: Deno.Conn, beforeRead: () => Promise<void>): Duplex {
   return new Duplex({
     async read() {
       try {
-        await beforeRead();
         const count = await socket.read(buffer);
         this.push(count === null ? null : buffer.slice(0, count));
       } catch (error) {

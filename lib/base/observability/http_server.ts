@@ -1,12 +1,11 @@
 /**
  * An HTTP server with a limit on its connections, which use the same file descriptors as logs and Kafka clients.
  *
- * At the limit, new connections wait in the listen backlog, where they take no descriptor. `node:http` would accept them
- * all, so this server accepts by itself. The addresses with many connections make room: their idle connections are
- * closed, and their responses say `Connection: close`. So idle connections need no timeout.
+ * At the limit, each new connection evicts the least recently used connection of the address that has the most. So a
+ * flood cannot lock out a health probe, and idle connections need no timeout.
  *
- * A probe cannot overtake in the backlog, so the wait there is bounded. Beyond that bound, each new connection evicts a
- * connection of the address with the most, busy or not.
+ * This server accepts sockets itself, one at a time. The listener of `node:http` in Deno 2.9 takes a descriptor for every
+ * waiting connection before it reports the first, and never accepts again once descriptors have run out.
  */
 
 import { hasClientLeft } from "../accept_errors.ts";
@@ -19,12 +18,10 @@ import type { ReportLimit } from "./limit_hits.ts";
 
 /** The pause after a failure to accept, for example for lack of descriptors. */
 const RETRY_MS = 100;
-/** How many new connections can wait. */
+/** How many new connections the kernel holds while the event loop is busy. */
 const BACKLOG = 4096;
-/** A connection is idle this long after its last response. Before that, its next request is likely on the way. */
-const IDLE_MS = 500;
-/** While a new connection waits, the server looks for idle connections at this interval. */
-const LOOK_MS = 50;
+/** The interval at which a closing server looks for responses that are under way. */
+const POLL_MS = 50;
 
 export interface HttpOptions extends HttpHandler {
   /** For the log, such as "the console". */
@@ -34,8 +31,6 @@ export interface HttpOptions extends HttpHandler {
   /** 0 for any free port. */
   readonly port: number;
   maxConnections(): number;
-  /** How long new connections wait for busy ones, and how long a connection may take to send its first request. */
-  readonly maxWaitMs: number;
   readonly reportLimit: ReportLimit;
   /** Without this, the server speaks plain HTTP. */
   readonly tls?: HttpTls | undefined;
@@ -58,27 +53,11 @@ export function serveHttp(options: HttpOptions): HttpServer {
   };
 }
 
-/** A connection, as the limit sees it. */
-interface Client {
-  readonly host: string;
-  readonly connection: HttpConnection;
-  hasAsked: boolean;
-  /** From this monotonic time on, the connection is idle unless it is busy. */
-  idleFromMs: number;
-}
-
 class LimitedServer implements HttpServer {
   readonly port: number;
   readonly #listeners: readonly Deno.TcpListener[];
   /** Ordered by the time of each connection's latest request or response. */
-  readonly #clients = new Set<Client>();
-  /** The addresses whose connections end with their next response. */
-  #crowd = { hosts: new Set<string>(), untilMs: 0 };
-  /** A connection that the server makes to itself, as the only way to measure the wait in the listen backlog. */
-  #marker: { readonly sinceMs: number; address?: Deno.NetAddr } | null = null;
-  /** When the server last evicted a connection that was not idle. */
-  #evictedMs = -Infinity;
-  #onRoom = () => {};
+  readonly #connections = new Set<HttpConnection>();
   readonly #accepting: Promise<unknown>;
   readonly #stop = new AbortController();
 
@@ -91,11 +70,10 @@ class LimitedServer implements HttpServer {
   async close(graceMs: number): Promise<void> {
     if (!this.#stop.signal.aborted) this.#listeners.forEach((listener) => listener.close());
     this.#stop.abort();
-    this.#onRoom();
     await this.#accepting;
-    const connections = Array.from(this.#clients, ({ connection }) => connection);
+    const connections = [...this.#connections];
     const areDone = () => !connections.some(({ isBusy }) => isBusy);
-    if (graceMs > 0) await until(this.options.clock, areDone, { intervalMs: LOOK_MS, timeoutMs: graceMs });
+    if (graceMs > 0) await until(this.options.clock, areDone, { intervalMs: POLL_MS, timeoutMs: graceMs });
     for (const connection of connections) connection.close();
   }
 
@@ -104,9 +82,7 @@ class LimitedServer implements HttpServer {
     while (!signal.aborted) {
       try {
         using unserved = new DisposableStack();
-        const socket = unserved.use(await listener.accept());
-        if (!await this.#waitForRoom(socket)) continue;
-        await this.#serve(socket);
+        await this.#serve(unserved.use(await listener.accept()));
         unserved.move();
       } catch (error) {
         if (!hasClientLeft(error)) await sleep(this.options.clock, RETRY_MS, signal).catch(() => {});
@@ -114,95 +90,32 @@ class LimitedServer implements HttpServer {
     }
   }
 
-  /** Resolves to false if the socket needs no room: it is the marker, or the server has been closed. */
-  async #waitForRoom({ localAddr, remoteAddr }: Deno.TcpConn): Promise<boolean> {
-    const { name, clock, maxWaitMs, maxConnections, reportLimit } = this.options;
-    for (let looks = 0; !this.#stop.signal.aborted; looks++) {
-      const own = this.#marker?.address;
-      if (own?.port === remoteAddr.port && own.hostname === remoteAddr.hostname) break;
-      if (this.#clients.size < maxConnections()) return true;
-      const idle = this.#askForRoom();
-      const victim = idle ?? oldestOfLargestHost(this.#clients);
-      if (looks === 0) reportLimit(`the bound on connections to ${name}`, victim.host);
-      const nowMs = clock.monotonicMs();
-      // During a sustained flood, the server evicts at once, so that the flood holds others up only once.
-      const isOverdue = nowMs - this.#evictedMs < maxWaitMs || nowMs - (this.#marker?.sinceMs ?? nowMs) > maxWaitMs;
-      if (idle || isOverdue) {
-        if (!idle) this.#evictedMs = nowMs;
-        this.#clients.delete(victim);
-        victim.connection.close();
-        return true;
-      }
-      if (this.#marker === null) void this.#sendMarker(localAddr);
-      await finishesWithin(clock, LOOK_MS, new Promise<void>((resolve) => this.#onRoom = resolve));
-    }
-    return false;
-  }
-
-  async #sendMarker({ hostname, port }: Deno.NetAddr): Promise<void> {
-    const { clock, maxWaitMs } = this.options;
-    this.#marker = { sinceMs: clock.monotonicMs() };
-    try {
-      using socket = await Deno.connect({ hostname, port });
-      this.#marker.address = socket.localAddr;
-      // Half-close, so that the server closes the marker even if it has accepted it as an ordinary client.
-      await socket.closeWrite();
-      await socket.read(new Uint8Array(1));
-    } catch {
-      // A wait that cannot be measured, for example for lack of descriptors, must still end.
-      await sleep(clock, 2 * maxWaitMs, this.#stop.signal).catch(() => {});
-    }
-    this.#marker = null;
-  }
-
-  /** Ends keep-alive for the addresses with at least the average of connections. Returns an idle connection of theirs. */
-  #askForRoom(): Client | undefined {
-    const nowMs = this.options.clock.monotonicMs();
-    const isIdle = ({ connection, idleFromMs }: Client) => !connection.isBusy && idleFromMs <= nowMs;
-    const all = [...this.#clients];
-    const byHost = Map.groupBy(all, hostOf);
-    const crowd = all.filter(({ host }) => byHost.get(host)!.length >= Math.floor(all.length / byHost.size));
-    const silent = crowd.filter(({ hasAsked }) => !hasAsked);
-    // If most of these connections have never sent a request, evict only those, and spare the active clients at the
-    // same addresses.
-    if (silent.length > crowd.length / 2) return silent.find(isIdle);
-    this.#crowd = { hosts: new Set(crowd.map(hostOf)), untilMs: nowMs + IDLE_MS };
-    return crowd.find(isIdle);
-  }
-
   async #serve(socket: Deno.TcpConn): Promise<void> {
     // A broker whose ports nobody uses saves the time and memory of `node:http`.
     const { HttpConnection } = await import("./http_connection.ts");
-    const { clock, maxWaitMs, tls, answer, onError } = this.options;
-    const clients = this.#clients;
-    const host = unmappedHost(socket.remoteAddr.hostname);
+    const { name, tls, answer, onError, maxConnections, reportLimit } = this.options;
+    const connections = this.#connections;
     try {
       socket.setNoDelay(true);
     } catch {
       // macOS and Windows refuse options once the client has disconnected. The first read detects that too.
     }
-    const connection = new HttpConnection(socket, {
-      clientHost: host,
+    const connection: HttpConnection = new HttpConnection(socket, {
+      clientHost: unmappedHost(socket.remoteAddr.hostname),
       tls,
       answer,
       onError,
-      keepsAlive: () => !this.#crowd.hosts.has(host) || clock.monotonicMs() >= this.#crowd.untilMs,
-      onActivity() {
-        if (clients.delete(client)) clients.add(client);
-        client.hasAsked = true;
-        client.idleFromMs = clock.monotonicMs() + IDLE_MS;
-      },
-      onClose: () => clients.delete(client) && this.#onRoom(),
+      onActivity: () => connections.delete(connection) && connections.add(connection),
+      onClose: () => connections.delete(connection),
     });
-    const client: Client = { host, connection, hasAsked: false, idleFromMs: clock.monotonicMs() + maxWaitMs };
-    clients.add(client);
+    connections.add(connection);
+    if (connections.size <= maxConnections()) return;
+    const byHost = Map.groupBy(connections, ({ clientHost }) => clientHost);
+    const [victim] = byHost.values().reduce((most, own) => own.length > most.length ? own : most);
+    reportLimit(`the bound on connections to ${name}`, victim.clientHost);
+    connections.delete(victim);
+    victim.close();
   }
-}
-
-const hostOf = ({ host }: Client) => host;
-
-function oldestOfLargestHost(clients: Iterable<Client>): Client {
-  return Map.groupBy(clients, hostOf).values().reduce((most, own) => own.length > most.length ? own : most)[0];
 }
 
 /** For Deno 2.6, whose `node:http` cannot serve a socket that it has not accepted. */

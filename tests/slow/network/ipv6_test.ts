@@ -84,7 +84,6 @@ Deno.test("An HTTP server on all addresses knows an IPv4 client by its IPv4 addr
     hostname: "0.0.0.0",
     port: 0,
     maxConnections: () => 8,
-    maxWaitMs: 60_000,
     reportLimit() {},
     answer: (_request, clientHost) => Promise.resolve(new Response(clientHost)),
     onError: () => Response.error(),

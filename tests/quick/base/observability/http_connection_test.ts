@@ -14,6 +14,7 @@ import { issueCertificate } from "../../../../lib/security/tls/issuing.ts";
 import { TlsPolicy } from "../../../../lib/security/tls/tls_policy.ts";
 import { until } from "../../../support/processes/broker_process.ts";
 
+const LIMIT = 8;
 const MIB = 1 << 20;
 /** Above what the kernel buffers for a connection on loopback. */
 const MAX_BUFFERED_BYTES = 48 * MIB;
@@ -31,8 +32,7 @@ async function connected(settings: HttpTls | undefined, answer: HttpHandler["ans
     hostname: "127.0.0.1",
     port: 0,
     tls: settings,
-    maxConnections: () => 8,
-    maxWaitMs: 1000,
+    maxConnections: () => LIMIT,
     reportLimit() {},
     answer,
     onError: () => new Response("failed", { status: 500 }),
@@ -90,6 +90,19 @@ for (const [scheme, settings] of Object.entries({ http: undefined, https: secure
     await client.expect(new RegExp(`1 ${scheme}://kaas/.* 500 .*failed(?!.*3 http).*4 ${scheme}://kaas/`, "s"));
   });
 
+  Deno.test(`${scheme}: a connection stays usable after responses that are empty, or state their length`, async () => {
+    const replies = [
+      new Response(null, { status: 204 }),
+      new Response("sized", { headers: { "content-length": "5" } }),
+      new Response(""),
+      textOf(""),
+      textOf("last"),
+    ];
+    await using client = await connected(settings, () => Promise.resolve(replies.shift()!));
+    client.socket.write(GET.repeat(replies.length));
+    await client.expect(/204.*sized.*last$/s);
+  });
+
   Deno.test(`${scheme}: an HTTP/1.0 client gets the whole response, and then the connection closes`, async () => {
     await using client = await connected(settings, () => Promise.resolve(new Response("whole")));
     client.socket.write("GET / HTTP/1.0\r\n\r\n");
@@ -97,26 +110,28 @@ for (const [scheme, settings] of Object.entries({ http: undefined, https: secure
     await until(() => client.socket.resume().destroyed, "the end");
   });
 
-  Deno.test(`${scheme}: the server stops reading pipelined requests while one is unanswered`, async () => {
+  Deno.test(`${scheme}: a connection that pipelines too many requests is closed, and only its first is handled`, async () => {
     let count = 0;
     await using client = await connected(settings, () => new Promise(() => count++));
-    assert.ok(await flood(client.socket, GET.repeat(10_000)) <= MAX_BUFFERED_BYTES);
-    await until(() => count > 0, "the first request");
+    client.socket.resume().write(GET.repeat(10_000));
+    await until(() => client.socket.destroyed, "the end");
     assert.equal(count, 1);
   });
 
-  Deno.test(`${scheme}: other work runs between pipelined requests`, async () => {
-    let hasYielded = true;
-    const turns: boolean[] = [];
-    await using client = await connected(settings, () => {
-      turns.push(hasYielded);
-      hasYielded = false;
-      setImmediate(() => hasYielded = true);
-      return Promise.resolve(textOf("ok"));
-    });
-    client.socket.write(GET.repeat(100));
-    await until(() => turns.length === 100, "the requests");
-    assert.ok(turns.every(Boolean));
+  Deno.test(`${scheme}: pipelined requests are not handled while an earlier response is unread`, async () => {
+    let bytes = 0;
+    const text = "x".repeat(4 * MIB);
+    await using client = await connected(settings, () => (bytes += text.length, Promise.resolve(textOf(text))));
+    client.socket.write(GET.repeat(30));
+    await client.expect(/200 OK/);
+    if (settings) flowControlOf(client.tcp).pause();
+    assert.ok(await settled(() => bytes) <= MAX_BUFFERED_BYTES);
+  });
+
+  Deno.test(`${scheme}: a request whose headers arrive in pieces is answered`, async () => {
+    await using client = await connected(settings, () => Promise.resolve(textOf("whole")));
+    for (const character of GET) await delay(2).then(() => client.socket.write(character));
+    await client.expect(/whole$/);
   });
 
   Deno.test(`${scheme}: a body stays in the socket until the handler reads it`, async () => {
@@ -160,6 +175,19 @@ for (const [scheme, settings] of Object.entries({ http: undefined, https: secure
     assert.ok(await settled(() => bytes) <= MAX_BUFFERED_BYTES);
     client.socket.destroy();
     await until(() => isCancelled, "the cancellation");
+  });
+
+  Deno.test(`${scheme}: connections that send nothing count against the limit, and an evicted response is cancelled`, async () => {
+    let isCancelled = false;
+    const body = new ReadableStream({ cancel: () => void (isCancelled = true) });
+    await using client = await connected(settings, () => Promise.resolve(new Response(body)));
+    client.socket.write(GET);
+    await client.expect(/200 OK/);
+    using silent = new DisposableStack();
+    const address = { hostname: "127.0.0.1", port: client.tcp.remotePort! };
+    const [first] = await Array.fromAsync({ length: LIMIT + 1 }, async () => silent.use(await Deno.connect(address)));
+    assert.equal(await first.read(new Uint8Array(1)), null);
+    await until(() => isCancelled && client.socket.resume().destroyed, "the eviction");
   });
 
   Deno.test(`${scheme}: a response's onSent runs even if the client has already disconnected`, async () => {

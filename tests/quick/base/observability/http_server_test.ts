@@ -1,4 +1,4 @@
-/** The limit on HTTP connections, for honest and hostile clients. The server's time passes only when a test says so. */
+/** The limit on HTTP connections, for honest and hostile clients. */
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -9,29 +9,20 @@ import { until } from "../../../support/processes/broker_process.ts";
 import { needsLinux } from "../../../support/processes/programs.ts";
 
 const LIMIT = 8;
-const MAX_WAIT_MS = 5000;
 const get = (path: string) => `GET ${path} HTTP/1.1\r\nHost: kaas\r\n\r\n`;
 
 class Port {
-  nowMs = 0;
   requests = 0;
   readonly reports: string[] = [];
-  /** Of all timers of the server, in ms. */
-  readonly delays: number[] = [];
   /** Requests for `/held` wait for this. */
-  held = Promise.withResolvers<void>();
+  readonly held = Promise.withResolvers<void>();
   readonly #sockets: net.Socket[] = [];
   readonly server = serveHttp({
     name: "the port",
-    clock: {
-      ...systemClock,
-      monotonicMs: () => this.nowMs,
-      schedule: (delayMs, fire) => (this.delays.push(delayMs), systemClock.schedule(delayMs, fire)),
-    },
+    clock: systemClock,
     hostname: "127.0.0.1",
     port: 0,
     maxConnections: () => LIMIT,
-    maxWaitMs: MAX_WAIT_MS,
     reportLimit: (setting, client) => this.reports.push(`${setting}: ${client}`),
     onError: () => new Response(null, { status: 500 }),
     answer: async (request) => {
@@ -52,13 +43,6 @@ class Port {
     return socket;
   }
 
-  /** Opens more connections than the limit, and waits until the server has noticed. */
-  async crowd(sent: string, length = 5 * LIMIT) {
-    const sockets = await Array.fromAsync({ length }, () => this.connect(sent));
-    await until(() => this.reports.length > 0, "a report");
-    return sockets;
-  }
-
   async [Symbol.asyncDispose]() {
     this.held.resolve();
     for (const socket of this.#sockets) socket.destroy();
@@ -71,7 +55,6 @@ async function responseOf(socket: net.Socket, request = ""): Promise<string> {
   if (request) socket.write(request);
   let text = "";
   await until(() => (text += socket.read() ?? "").endsWith("ok") || socket.destroyed, "a response");
-  if (/connection: close/i.test(text)) socket.destroy();
   return text;
 }
 
@@ -79,68 +62,26 @@ async function assertAnswered(sockets: readonly net.Socket[], request = ""): Pro
   for (const text of await Promise.all(sockets.map((one) => responseOf(one, request)))) assert.match(text, /200 OK/);
 }
 
-Deno.test("Over the HTTP connection limit, new connections wait for requests in flight, and all are answered", async () => {
+Deno.test("At the HTTP connection limit, a new connection evicts the least recently used one", async () => {
   await using port = new Port();
-  const first = await Array.fromAsync({ length: LIMIT }, () => port.connect(get("/held")));
-  await until(() => port.requests === LIMIT, "the first requests");
-  const later = await port.crowd(get("/held"));
-  assert.equal(port.requests, LIMIT);
-  port.held.resolve();
-  await assertAnswered([...first, ...later]);
-  assert.deepEqual(new Set(port.reports), new Set(["the bound on connections to the port: 127.0.0.1"]));
+  const [oldest, unused, ...others] = await Array.fromAsync({ length: LIMIT }, () => port.connect());
+  await assertAnswered([...others, oldest], get("/"));
+  assert.deepEqual(port.reports, []);
+  await assertAnswered([await port.connect(get("/"))]);
+  assert.equal(await responseOf(unused), "");
+  await assertAnswered([...others, oldest], get("/"));
+  assert.deepEqual(port.reports, ["the bound on connections to the port: 127.0.0.1"]);
 });
 
-Deno.test("Over the HTTP connection limit, connections that are slow to send their first request stay open", async () => {
+Deno.test("HTTP connections that were closed or reset do not count against the limit", async () => {
   await using port = new Port();
-  const sockets = await port.crowd("");
-  port.nowMs += MAX_WAIT_MS / 2;
-  await Promise.all(sockets.map((one) => assertAnswered([one], get("/")).then(() => one.destroy())));
-});
-
-Deno.test("At the HTTP connection limit, an idle connection is closed rather than older, busy ones", async () => {
-  await using port = new Port();
-  const busy = await Array.fromAsync({ length: LIMIT - 1 }, () => port.connect(get("/held")));
-  await until(() => port.requests === busy.length, "the requests");
-  const idle = await port.connect(get("/"));
-  await assertAnswered([idle]);
-  const newConnections = await port.crowd(get("/"), 1);
-  port.nowMs += MAX_WAIT_MS / 2;
-  await assertAnswered(newConnections);
-  assert.equal(await responseOf(idle), "");
-  port.held.resolve();
-  await assertAnswered(busy);
-});
-
-Deno.test("No busy HTTP connection is closed while the accept queue advances, even after maxWaitMs", async () => {
-  await using port = new Port();
-  let busy = await Array.fromAsync({ length: LIMIT }, () => port.connect(get("/held")));
-  for (let round = 1; round <= 16; round++) {
-    await until(() => port.requests === round * LIMIT, "the requests");
-    port.reports.length = 0;
-    const waiting = await port.crowd(get("/held"), LIMIT);
-    port.nowMs += MAX_WAIT_MS / 12;
-    port.held.resolve();
-    port.held = Promise.withResolvers();
-    await assertAnswered(busy);
-    for (const socket of busy) socket.destroy();
-    busy = waiting;
+  const kept = await port.connect();
+  for (let round = 0; round < 3 * LIMIT; round++) {
+    const socket = await port.connect(get("/"));
+    await once(round % 2 === 0 ? socket.resetAndDestroy() : socket.resume().end(), "close");
+    await assertAnswered([kept], get("/"));
   }
-});
-
-Deno.test("Constantly busy HTTP clients do not starve a new connection, and none of their requests fails", async () => {
-  await using port = new Port();
-  const ask = async (client: Deno.HttpClient) =>
-    assert.equal(await (await fetch(`http://127.0.0.1:${port.server.port}`, { method: "POST", client })).text(), "ok");
-  let hasEnded = false;
-  const flood = Array.from({ length: 3 * LIMIT }, async () => {
-    using client = Deno.createHttpClient({});
-    while (!hasEnded) await ask(client);
-  });
-  const probe = async () => {
-    await until(() => port.requests > 50 * LIMIT && port.reports.length > 0, "the flood");
-    await assertAnswered([await port.connect(get("/"))]);
-  };
-  await Promise.all([...flood, probe().finally(() => hasEnded = true)]);
+  assert.deepEqual(port.reports, []);
 });
 
 const attacks = {
@@ -149,54 +90,31 @@ const attacks = {
   "never finish their body": "POST / HTTP/1.1\r\nHost: kaas\r\nContent-Length: 9\r\n\r\n1",
   "read no response": get("/endless"),
   "keep the server busy": get("/held"),
-  "pipeline their requests": get("/held").repeat(100),
+  "pipeline their requests": get("/held").repeat(10),
 };
 for (const [what, sent] of Object.entries(attacks)) {
   Deno.test(`HTTP clients that ${what} block no health probe, and evict no other address`, {
     ignore: needsLinux("further loopback addresses"),
   }, async () => {
     await using port = new Port();
-    const neighbour = await port.connect(get("/"), "127.0.0.2");
-    await assertAnswered([neighbour]);
-    const hostile = await port.crowd(sent, 3 * LIMIT);
-    const probe = await port.connect(get("/"));
-    assert.doesNotMatch(await responseOf(neighbour, get("/")), /connection: close/i);
-    using stack = new DisposableStack();
-    stack.adopt(setInterval(() => port.nowMs += MAX_WAIT_MS / 2, 20), clearInterval);
-    await assertAnswered([probe]);
+    const neighbour = await port.connect("", "127.0.0.2");
+    const hostile = await Array.fromAsync({ length: 3 * LIMIT }, () => port.connect(sent));
+    await assertAnswered([await port.connect(get("/"))]);
     await assertAnswered([neighbour], get("/"));
-    const displaced = hostile.slice(0, -LIMIT).map((one) => one.resume());
-    await until(() => displaced.every((one) => one.destroyed), "the sockets above the limit to be closed");
+    // The neighbour and the probe have the other two places.
+    for (const socket of hostile) socket.resume();
+    await until(() => hostile.filter((one) => !one.destroyed).length === LIMIT - 2, "the evictions");
     assert.ok(port.reports.every((line) => line.endsWith("127.0.0.1")));
   });
 }
 
-Deno.test("A sustained flood of HTTP connections delays new ones by maxWaitMs only once", async () => {
+Deno.test("Closing the HTTP server lets a response finish, and closes all connections", async () => {
   await using port = new Port();
-  await port.crowd(get("/held"));
-  port.nowMs += MAX_WAIT_MS;
-  for (let round = 0; round < 4; round++) {
-    port.nowMs += MAX_WAIT_MS / 2;
-    await port.crowd(get("/held"));
-    await assertAnswered([await port.connect(get("/"))]);
-  }
-});
-
-Deno.test("HTTP connections that are reset before they are accepted cause no accept backoff", async () => {
-  await using port = new Port();
-  const busy = await Array.fromAsync({ length: LIMIT }, () => port.connect(get("/held")));
-  await until(() => port.requests === LIMIT, "the requests");
-  const reset = await port.crowd("");
-  await Promise.all(reset.map((socket) => once(socket.resetAndDestroy(), "close")));
-  const probe = await port.connect(get("/"));
+  const sockets = [await port.connect(), await port.connect(get("/held"))];
+  await until(() => port.requests === 1, "the request");
+  const closing = port.server.close(60_000);
   port.held.resolve();
-  await assertAnswered([...busy, probe]);
-  assert.ok(port.delays.every((delayMs) => delayMs < 100), `${port.delays}`);
-});
-
-Deno.test("Closing the HTTP server also closes the connections that wait over its limit", async () => {
-  await using port = new Port();
-  const sockets = await port.crowd("");
-  await port.server.close(0);
+  await assertAnswered([sockets[1]]);
+  await closing;
   await until(() => sockets.every((one) => one.resume().destroyed), "all sockets to be closed");
 });
