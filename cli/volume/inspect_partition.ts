@@ -12,7 +12,7 @@ import { sizeText, textTable } from "../../lib/base/text_table.ts";
 import { lastAssignment } from "../../lib/cluster/membership/assignment_file.ts";
 import { nodeIdOf } from "../../lib/cluster/membership/broker_record.ts";
 import { DataFolders } from "../../lib/cluster/topics/data_folders.ts";
-import { idFile } from "../../lib/cluster/topics/topic_store.ts";
+import { idFile } from "../../lib/cluster/topics/topic_files.ts";
 import { parsePartitionKey, segmentFileName } from "../../lib/partition_state.ts";
 import { inspectPartition, type PartitionInspection } from "../../lib/storage/inspection/partition_inspection.ts";
 import {

@@ -1,7 +1,7 @@
 /** What `kaas repair` reports, and where it looks. */
 
 import type { DataFolders } from "../cluster/topics/data_folders.ts";
-import { idFile } from "../cluster/topics/topic_store.ts";
+import { idFile } from "../cluster/topics/topic_files.ts";
 import { type Disk, ignoreDiskError } from "../volume/disk/disk.ts";
 import { listIfExists } from "../volume/disk/list_if_exists.ts";
 import { DELETED_FOLDER } from "../volume/layout.ts";

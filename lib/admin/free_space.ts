@@ -4,7 +4,8 @@ import { recoveryCopyLines } from "../backup/snapshots/recovery_copies.ts";
 import { isListed, SnapshotStore } from "../backup/snapshots/snapshot_store.ts";
 import type { Random } from "../base/clock.ts";
 import { DataFolders } from "../cluster/topics/data_folders.ts";
-import { FolderTopicStore, type StoredTopic } from "../cluster/topics/topic_store.ts";
+import type { StoredTopic } from "../cluster/topics/topic_files.ts";
+import { FolderTopicStore } from "../cluster/topics/topic_store.ts";
 import { parseSegmentFileName } from "../partition_state.ts";
 import { Ballast } from "../volume/isolation/ballast.ts";
 import type { StateOptions } from "../volume/state/state_file.ts";
@@ -42,7 +43,7 @@ export class FullVolume {
   async freeSpare(): Promise<void> {
     const next = () => Ballast.any(this.state.disk, this.state.dataFolder);
     for (let ballast = await next(); ballast !== undefined; ballast = await next()) await ballast.release();
-    await this.store.sweep();
+    await this.store.deletion.sweep();
     for (const { id, kind } of await this.snapshots.list()) if (kind !== "manual") await this.snapshots.remove(id);
   }
 
@@ -66,7 +67,7 @@ export class FullVolume {
   /** Deletes a topic that no broker leads; durable when it resolves. An interrupted deletion can be repeated. */
   async deleteTopic(topic: TopicUsage): Promise<void> {
     for (const path of topic.files) await this.state.disk.remove(path);
-    await this.store.locked(topic.name, (fence) => this.store.deleteTopic(fence, topic));
-    await this.store.settled();
+    await this.store.locked(topic.name, (fence) => this.store.deletion.deleteTopic(fence, topic));
+    await this.store.leftovers.settled();
   }
 }

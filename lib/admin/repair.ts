@@ -11,7 +11,7 @@ import {
   TRANSACTION_SHARDS,
 } from "../cluster/membership/shard_layout.ts";
 import { DataFolders, UnknownLocationError } from "../cluster/topics/data_folders.ts";
-import { assignedCounts, configFile, idFile } from "../cluster/topics/topic_store.ts";
+import { assignedCounts, configFile, idFile } from "../cluster/topics/topic_files.ts";
 import { KEEP_RECORDS, overridesToJson } from "../config/topic_config.ts";
 import { SHARE_PREFIX } from "../partition_state.ts";
 import { findJournalFiles, readState } from "../storage/journal/journal_files.ts";

@@ -1,5 +1,5 @@
 import { deletedFolderName } from "../cluster/topics/deleted_topics.ts";
-import { idFile, tombstoneOf } from "../cluster/topics/topic_store.ts";
+import { idFile, tombstoneOf } from "../cluster/topics/topic_files.ts";
 import { allFilesOf, readSet, readWalFolder, setsOf } from "../storage/wal/wal_files.ts";
 import type { Disk } from "../volume/disk/disk.ts";
 import { exists } from "../volume/disk/exists.ts";

@@ -122,6 +122,17 @@ export interface FencedBackupState {
   save(changes: Partial<BackupState>): Promise<void>;
 }
 
+/**
+ * Limits the list of backups that await deletion, which grows if the credentials do not allow deleting. Older entries
+ * are dropped, and their backups stay in the object store.
+ */
+export const MAX_DISCARDED = 100;
+
+/** Records objects as lost, so that the next backup uploads their content again. @throws {DiskError} */
+export async function noteLost(held: FencedBackupState, keys: readonly string[]): Promise<void> {
+  if (keys.length > 0) await held.save({ lost: [...new Set([...held.state.lost, ...keys])] });
+}
+
 export function newBackupState({ clock, random }: { clock: Clock; random: Random }, clusterId: string): BackupState {
   const name = `${clusterId.replace(/[^\w-]/g, "_")}.${random.uuid().slice(-12)}`;
   const nowMs = clock.wallMs();

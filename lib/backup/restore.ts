@@ -17,7 +17,7 @@ import { clusterIdOf } from "../cluster/membership/cluster_id.ts";
 import { brokersFolder } from "../cluster/membership/membership.ts";
 import { backedUpOffsetsFile } from "../cluster/topics/backed_up_offsets.ts";
 import type { TopicDefinition } from "../cluster/topics/deleted_topics.ts";
-import { makeTopicFolder, tombstoneOf, writeTopicFiles } from "../cluster/topics/topic_store.ts";
+import { makeTopicFolder, tombstoneOf, writeTopicFiles } from "../cluster/topics/topic_files.ts";
 import { overridesToJson, type TopicOverrides } from "../config/topic_config.ts";
 import { RemoteReader } from "../storage/remote/remote_reader.ts";
 import { folderOf, temporaryPath } from "../volume/disk/atomic_replace.ts";

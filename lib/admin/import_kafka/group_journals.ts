@@ -3,7 +3,7 @@
 import { KeyedMutex } from "../../base/async/mutex.ts";
 import { GROUP_SHARDS, groupShardOf } from "../../cluster/membership/shard_layout.ts";
 import type { GroupOffset } from "../../cluster/topics/deleted_topics.ts";
-import type { TopicIdentity } from "../../cluster/topics/topic_store.ts";
+import type { TopicIdentity } from "../../cluster/topics/topic_files.ts";
 import { shareTypes } from "../../coordinator/groups/entry_types.ts";
 import { offsetEntry } from "../../coordinator/groups/group_store.ts";
 import type { Journal } from "../../storage/journal/journal.ts";

@@ -3,7 +3,7 @@
 import { yieldToEventLoop } from "../../base/clock.ts";
 import { coordinatorKinds, GROUP_SHARDS } from "../../cluster/membership/shard_layout.ts";
 import type { GroupOffset } from "../../cluster/topics/deleted_topics.ts";
-import type { TopicIdentity } from "../../cluster/topics/topic_store.ts";
+import type { TopicIdentity } from "../../cluster/topics/topic_files.ts";
 import { readEntry, type StoredEntry } from "../../coordinator/groups/group_store.ts";
 import { readTransaction } from "../../coordinator/transactions/transaction_store.ts";
 import type { Journal } from "../../storage/journal/journal.ts";

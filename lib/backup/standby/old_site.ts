@@ -6,7 +6,7 @@ import { mapLimited } from "../../base/async/map_limited.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
 import { contains, intersection } from "../../base/offset_range.ts";
 import { DataFolders } from "../../cluster/topics/data_folders.ts";
-import { idFile } from "../../cluster/topics/topic_store.ts";
+import { idFile } from "../../cluster/topics/topic_files.ts";
 import { baseOffset, isControl, isTransactional, producerId, recordsCount } from "../../protocol/records/batch.ts";
 import { readEndTransactionMarker } from "../../protocol/records/control.ts";
 import { forEachBatch } from "../../storage/image/point_in_time.ts";

@@ -6,7 +6,7 @@ import { CommandFailure } from "../../base/command_errors.ts";
 import { counted } from "../../base/counted.ts";
 import { refuseKafkaFolder } from "../../cluster/controller/startup_checks.ts";
 import { deletedTopicsIn } from "../../cluster/topics/deleted_topics.ts";
-import { idFile } from "../../cluster/topics/topic_store.ts";
+import { idFile } from "../../cluster/topics/topic_files.ts";
 import { parseSegmentFileName, stemOfFile } from "../../partition_state.ts";
 import { type Disk, ignoreDiskError, ignoreGone } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";

@@ -5,8 +5,8 @@ import { hasTopic } from "../../cluster/membership/assignment.ts";
 import { Heartbeats } from "../../cluster/membership/heartbeats.ts";
 import type { Membership } from "../../cluster/membership/membership.ts";
 import { hash } from "../../cluster/membership/shard_layout.ts";
+import type { TopicIdentity } from "../../cluster/topics/topic_files.ts";
 import { stateOf, Topics } from "../../cluster/topics/topic_registry.ts";
-import type { TopicIdentity } from "../../cluster/topics/topic_store.ts";
 import { ChangeTimeoutError } from "../../volume/state/change_lock.ts";
 import type { AssignmentView } from "./assignment_view.ts";
 

@@ -28,7 +28,7 @@ export function volumeSweeper(
       // Sweep at once on start, since a broker may restart more often than the interval.
       sweeps = repeat(clock, () => hasSwept ? SWEEP_INTERVAL_MS : 0, async () => {
         hasSwept = true;
-        await store.sweep();
+        await store.deletion.sweep();
         await removeAbandonedTemporaries(disk, clock, clusterFolderOf(dataFolder));
         for (const { name } of rotateRandomly([...topics.all()], random).slice(0, TOPICS_PER_SWEEP)) {
           if (!stopping.signal.aborted) await store.repair(name).catch(ignoreDiskError);

@@ -1,7 +1,8 @@
 /** Decides which entries in leftover WAL files a partition still needs, and replays those that this broker can. */
 
 import { directoryBelow } from "../../cluster/topics/data_folders.ts";
-import type { FolderTopicStore, TopicIdentity } from "../../cluster/topics/topic_store.ts";
+import type { TopicIdentity } from "../../cluster/topics/topic_files.ts";
+import type { FolderTopicStore } from "../../cluster/topics/topic_store.ts";
 import { neededWals, partitionStateOf, pendingWalPointers } from "../../partition_state.ts";
 import type { FolderResources } from "../../storage/log/resources.ts";
 import { withUnservedLog } from "../../storage/unserved_log.ts";
@@ -39,7 +40,7 @@ export function walNeeds(options: WalNeedsOptions, walDataFolder: string, isOutO
       if (await store.isPresent(topic)) return "present";
       await disk.refresh(`${dataFolder}/${DELETED_FOLDER}`).catch(ignoreGone);
       if (await store.deleted.isKept(store.deleted.folderOf(topic))) return "deleted";
-      return await store.wasDeleted(topic) ? "purged" : "lost";
+      return await store.deletion.wasDeleted(topic) ? "purged" : "lost";
     });
   }
 

@@ -8,8 +8,8 @@ import { errorText } from "../../base/observability/logger.ts";
 import { ANONYMOUS_PRINCIPAL, userPrincipal } from "../../base/principal.ts";
 import { groupShardOf } from "../../cluster/membership/shard_layout.ts";
 import { DeletedTopics, type GroupOffset } from "../../cluster/topics/deleted_topics.ts";
+import type { TopicIdentity } from "../../cluster/topics/topic_files.ts";
 import { Topics } from "../../cluster/topics/topic_registry.ts";
-import { type TopicIdentity } from "../../cluster/topics/topic_store.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { groupSettingValue } from "../../config/group_config.ts";
 import {

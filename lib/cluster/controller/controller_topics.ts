@@ -7,8 +7,8 @@ import { ChangeTimeoutError, DEFAULT_CHANGE_TIMEOUT_MS } from "../../volume/stat
 import type { LeaseWatch } from "../lease/lease_watch.ts";
 import { type Assignment, hasTopic } from "../membership/assignment.ts";
 import type { BrokerRecord } from "../membership/broker_record.ts";
+import type { TopicIdentity } from "../topics/topic_files.ts";
 import type { Topic, TopicListener, Topics } from "../topics/topic_registry.ts";
-import type { TopicIdentity } from "../topics/topic_store.ts";
 import type { Controller } from "./controller.ts";
 import { pendingRemovals } from "./removed_topics.ts";
 

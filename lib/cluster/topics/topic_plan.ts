@@ -12,7 +12,7 @@ import type { BrokerConfig } from "../../config/broker_config.ts";
 import { dataFoldersOf, isCordoned } from "../../config/data_folder_settings.ts";
 import { overridesConflict, parseOverrides, type TopicOverrides } from "../../config/topic_config.ts";
 import { collisionKey, internalTopicRefusal, METADATA_TOPIC, topicNameProblem } from "./topic_name.ts";
-import type { TopicContent } from "./topic_store.ts";
+import type { TopicContent } from "./topic_staging.ts";
 
 /** Most partitions that one request may create, as in Kafka. */
 export const MAX_PARTITIONS_PER_REQUEST = 10000;

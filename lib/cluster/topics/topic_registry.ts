@@ -39,9 +39,10 @@ import {
 import { GROUP_SHARD_COUNT } from "../membership/shard_layout.ts";
 import type { TopicDefinition } from "./deleted_topics.ts";
 import { warnIfOversized } from "./oversized_limits.ts";
+import type { StoredConfig, StoredTopic, TopicIdentity } from "./topic_files.ts";
 import { collisionKey, OFFSETS_TOPIC, unknownTopic } from "./topic_name.ts";
 import { type ManualLeaders, MAX_PARTITIONS_PER_REQUEST, nameTaken, type TopicPlan } from "./topic_plan.ts";
-import type { FolderTopicStore, StoredConfig, StoredTopic, TopicIdentity } from "./topic_store.ts";
+import type { FolderTopicStore } from "./topic_store.ts";
 
 /** Limit of topics that are prepared concurrently, so that the first of a large request are done early. */
 const CREATED_AT_ONCE = 64;
@@ -269,7 +270,7 @@ export class Topics {
     const missing = stored === null ? [] : this.#layoutOf(stored).missing;
     if (stored !== null && missing.length > 0) {
       logger.warn("creating missing partitions", { topic: name, partitions: missing.join(", ") });
-      await store.stagePartitions(stored, missing, (publish) => publish(fence));
+      await store.staging.stagePartitions(stored, missing, (publish) => publish(fence));
     }
     const config = stored && this.#lostConfigOf(stored);
     if (config) {
@@ -297,7 +298,7 @@ export class Topics {
   async #adopt(name: string, stored: StoredTopic | null): Promise<void> {
     const present = this.#byName.get(name) ?? this.#withdrawn.get(name);
     if (present !== undefined && present.topicId !== stored?.topicId) {
-      const end = await this.#options.store.wasDeleted(present) ? "topicDeleted" : "topicVanished";
+      const end = await this.#options.store.deletion.wasDeleted(present) ? "topicDeleted" : "topicVanished";
       // Without the volume, every topic seems gone, although other brokers still serve them.
       if (end === "topicVanished") await this.#options.store.requireMounted();
       this.#unregister(present);
@@ -376,7 +377,7 @@ export class Topics {
   /** Returns whether a topic is known to have been deleted, rather than lost or not read yet. @throws {DiskError} */
   async wasDeleted(topic: TopicIdentity): Promise<boolean> {
     const isGone = () => this.readable.getById(topic.topicId) === undefined && !this.isInDoubt(topic.name);
-    return isGone() && await this.#options.store.wasDeleted(topic) && isGone();
+    return isGone() && await this.#options.store.deletion.wasDeleted(topic) && isGone();
   }
 
   /** Returns all topics, in no particular order. */
@@ -408,7 +409,7 @@ export class Topics {
       await this.reloadEach(new Set([name, ...this.namesLike(collisionKey(name))]));
       const planned = plan();
       if (isRefusal(planned)) return planned;
-      if (!await this.#options.store.canHold(name)) {
+      if (!await this.#options.store.staging.canHold(name)) {
         return refuse(ErrorCode.INVALID_TOPIC_EXCEPTION, unfitNameText(name));
       }
       if (planned.content === undefined && await this.#options.store.isBeingImported(name)) {
@@ -416,7 +417,7 @@ export class Topics {
         return refuse(ErrorCode.POLICY_VIOLATION, `topic ${name} is being imported; ${advice}`);
       }
       await this.#notify((listener) => listener.nameFreed?.(name, leftMs()));
-      await this.#options.store.finishDeletion(name, leftMs());
+      await this.#options.store.deletion.finishDeletion(name, leftMs());
       const write = () => this.#writeExclusively(planned, leftMs);
       // Report a topic with manually chosen leaders at once, without waiting for concurrent creations. Meanwhile a
       // controller in this process could assign the topic without knowing those leaders.
@@ -463,7 +464,7 @@ export class Topics {
           await this.#reloadLocked(fence, name);
           const present = this.#byId.get(content.replaces);
           if (present !== undefined) await this.#delete(fence, present);
-          if (present !== undefined && this.#options.store.isDeleting(name)) return "still open";
+          if (present !== undefined && this.#options.store.deletion.isDeleting(name)) return "still open";
         }
         const taken = await this.#refusalIfTaken(fence, name);
         if (taken !== null) return taken;
@@ -480,10 +481,10 @@ export class Topics {
         const outcome = await publishOnce(publish);
         if (outcome !== "still open") return outcome;
         await this.#notify((listener) => listener.nameFreed?.(name, leftMs()));
-        await this.#options.store.finishDeletion(name, leftMs());
+        await this.#options.store.deletion.finishDeletion(name, leftMs());
       }
     };
-    return await this.#options.store.stageTopic(stored, commit, content);
+    return await this.#options.store.staging.stageTopic(stored, commit, content);
   }
 
   /** Checks a new topic's name against the volume, and rereads the topics with colliding names. */
@@ -512,7 +513,7 @@ export class Topics {
       if (refusal !== null) return refusal;
       await this.#notify((listener) => listener.nameFreed?.(topic.name, leftMs()));
       // The deletion is final, even if another program still has a file open. The sweep tries again.
-      await this.#options.store.finishDeletion(topic.name, leftMs()).catch(ignoreDiskError);
+      await this.#options.store.deletion.finishDeletion(topic.name, leftMs()).catch(ignoreDiskError);
       return null;
     });
   }
@@ -524,7 +525,11 @@ export class Topics {
     this.#inDoubt.add(present.name);
     try {
       await this.#retire("topicClosing", present);
-      await store.deleteTopic(fence, definitionOf(present), () => mayReport.then(() => closedEverywhere?.(present)));
+      await store.deletion.deleteTopic(
+        fence,
+        definitionOf(present),
+        () => mayReport.then(() => closedEverywhere?.(present)),
+      );
     } catch (error) {
       // Restore the topic with fresh settings: the broker's defaults may have changed while it was unregistered.
       this.#put(this.#snapshotOf(present, present.partitionCount, present.overrides));
@@ -549,7 +554,7 @@ export class Topics {
       if (before === undefined) return unknownTopic(topic.name);
       const expected = plan(before);
       if (isRefusal(expected)) return expected;
-      return this.#refusalIfFull() ?? await this.#options.store.stagePartitions(
+      return this.#refusalIfFull() ?? await this.#options.store.staging.stagePartitions(
         topic,
         range(before.partitionCount, count),
         (publish) =>

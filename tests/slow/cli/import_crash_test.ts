@@ -6,7 +6,7 @@ import { Source } from "../../../lib/admin/import_kafka/from_cluster/source.ts";
 import { readCoordinators } from "../../../lib/backup/snapshots/stored_coordinators.ts";
 import { systemClock as clock, systemRandom as random } from "../../../lib/base/clock.ts";
 import { silentLogger as logger } from "../../../lib/base/observability/logger.ts";
-import { idFile } from "../../../lib/cluster/topics/topic_store.ts";
+import { idFile } from "../../../lib/cluster/topics/topic_files.ts";
 import { BrokerConfig } from "../../../lib/config/broker_config.ts";
 import { effectiveSettings } from "../../../lib/config/topic_config.ts";
 import type { ClusterClient } from "../../../lib/network/client/cluster_client.ts";

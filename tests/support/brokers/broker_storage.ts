@@ -108,7 +108,7 @@ export async function openStorage(options: BrokerStorageOptions) {
       await storage.partitions.relinquishAll();
       await storage.wals.sessionLost();
       await state.lock.stop();
-      await state.store.settled();
+      await state.store.leftovers.settled();
     },
   };
 }

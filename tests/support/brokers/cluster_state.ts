@@ -5,13 +5,9 @@ import { type Clock, type Random, systemRandom } from "../../../lib/base/clock.t
 import { type Logger, silentLogger } from "../../../lib/base/observability/logger.ts";
 import { ConfigStore } from "../../../lib/cluster/broker_config_store.ts";
 import type { DataFolders } from "../../../lib/cluster/topics/data_folders.ts";
+import type { StoredConfig, StoredTopic, TopicIdentity } from "../../../lib/cluster/topics/topic_files.ts";
 import { type Topic, Topics } from "../../../lib/cluster/topics/topic_registry.ts";
-import {
-  FolderTopicStore,
-  type StoredConfig,
-  type StoredTopic,
-  type TopicIdentity,
-} from "../../../lib/cluster/topics/topic_store.ts";
+import { FolderTopicStore } from "../../../lib/cluster/topics/topic_store.ts";
 import { BrokerConfig } from "../../../lib/config/broker_config.ts";
 import { Accounts } from "../../../lib/security/authentication/accounts.ts";
 import { UserStore } from "../../../lib/security/authentication/user_store.ts";
@@ -89,11 +85,11 @@ export class LockingTopicStore extends FolderTopicStore {
   }
 
   createTopic(topic: StoredTopic): Promise<void> {
-    return this.stageTopic(topic, (publish) => this.locked(topic.name, publish));
+    return this.staging.stageTopic(topic, (publish) => this.locked(topic.name, publish));
   }
 
   addPartitions(topic: TopicIdentity, partitions: readonly number[]): Promise<void> {
-    return this.stagePartitions(topic, partitions, (publish) => this.locked(topic.name, publish));
+    return this.staging.stagePartitions(topic, partitions, (publish) => this.locked(topic.name, publish));
   }
 
   configure(topic: TopicIdentity, config: StoredConfig): Promise<void> {
@@ -101,7 +97,7 @@ export class LockingTopicStore extends FolderTopicStore {
   }
 
   delete(topic: TopicIdentity): Promise<void> {
-    return this.locked(topic.name, (fence) => this.deleteTopic(fence, topic));
+    return this.locked(topic.name, (fence) => this.deletion.deleteTopic(fence, topic));
   }
 }
 

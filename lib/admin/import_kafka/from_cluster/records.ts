@@ -5,7 +5,7 @@ import type { Publication } from "../../../backup/prepared_topic.ts";
 import { mapLimited } from "../../../base/async/map_limited.ts";
 import type { TopicPartition } from "../../../base/topic_partition.ts";
 import { DataFolders } from "../../../cluster/topics/data_folders.ts";
-import { idFile } from "../../../cluster/topics/topic_store.ts";
+import { idFile } from "../../../cluster/topics/topic_files.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
 import { LATEST, offsetsAt } from "../../../network/client/offsets.ts";
 import type { ReadRecord } from "../../../network/client/record_reader.ts";

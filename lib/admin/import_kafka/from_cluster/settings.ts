@@ -4,7 +4,7 @@ import { parseGiven } from "../../../backup/restored_settings.ts";
 import { shellWord } from "../../../base/advice.ts";
 import { mapLimited } from "../../../base/async/map_limited.ts";
 import { ErrorCode } from "../../../base/errors.ts";
-import { configFile } from "../../../cluster/topics/topic_store.ts";
+import { configFile } from "../../../cluster/topics/topic_files.ts";
 import { scopedTreatment } from "../../../config/listener_scope.ts";
 import { formatSetting } from "../../../config/setting.ts";
 import { brokerSetting } from "../../../config/settings.ts";

@@ -6,7 +6,7 @@ import { type Clock, within } from "../../../base/clock.ts";
 import { CommandFailure } from "../../../base/command_errors.ts";
 import type { TopicPartition } from "../../../base/topic_partition.ts";
 import { GROUP_SHARDS } from "../../../cluster/membership/shard_layout.ts";
-import { isTopicFolderName } from "../../../cluster/topics/topic_store.ts";
+import { isTopicFolderName } from "../../../cluster/topics/topic_files.ts";
 import { BrokerConfig } from "../../../config/broker_config.ts";
 import { scopedSetting } from "../../../config/listener_scope.ts";
 import { listenerSecurities } from "../../../config/listener_security.ts";

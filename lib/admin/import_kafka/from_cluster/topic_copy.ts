@@ -23,8 +23,8 @@ import {
 import { parseGiven } from "../../../backup/restored_settings.ts";
 import { mapLimited } from "../../../base/async/map_limited.ts";
 import type { Clock } from "../../../base/clock.ts";
+import { idFile } from "../../../cluster/topics/topic_files.ts";
 import { collisionKey, topicNameProblem } from "../../../cluster/topics/topic_name.ts";
-import { idFile } from "../../../cluster/topics/topic_store.ts";
 import { BrokerConfig } from "../../../config/broker_config.ts";
 import { effectiveSettings } from "../../../config/topic_config.ts";
 import { type LogConfig, logConfigOf } from "../../../storage/log/log_config.ts";

@@ -15,13 +15,13 @@ import { isRefusal } from "../../../base/errors.ts";
 import { silentLogger } from "../../../base/observability/logger.ts";
 import { refuseKafkaFolder } from "../../../cluster/controller/startup_checks.ts";
 import { clusterIdOf, uuidText } from "../../../cluster/membership/cluster_id.ts";
+import { writeTopicFiles } from "../../../cluster/topics/topic_files.ts";
 import {
   isInternalTopic,
   METADATA_TOPIC,
   OFFSETS_TOPIC,
   topicNameProblem,
 } from "../../../cluster/topics/topic_name.ts";
-import { writeTopicFiles } from "../../../cluster/topics/topic_store.ts";
 import { BrokerConfig } from "../../../config/broker_config.ts";
 import { scopedTreatment } from "../../../config/listener_scope.ts";
 import { brokerSetting } from "../../../config/settings.ts";

@@ -10,8 +10,8 @@
  * in doubt.
  */
 
-import type { BackupChain } from "../../../backup/backup_leader.ts";
 import { type BackupState, repositoryUrl } from "../../../backup/backup_state.ts";
+import type { BackupChain } from "../../../backup/base_backups.ts";
 import { attemptsFile, isAmongAttempts, isOwnIncrement } from "../../../backup/increments/attempts.ts";
 import { advance, type ChainEnd } from "../../../backup/increments/chain_end.ts";
 import { EntryKind, type Increment, incrementKey } from "../../../backup/increments/increment.ts";

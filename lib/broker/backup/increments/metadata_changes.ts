@@ -58,7 +58,7 @@ export class MetadataChanges {
     const files = await this.#readFiles();
     const absent = [...end.topics.keys().filter((topicId) => !byId.has(topicId))];
     // A topic that has vanished without a deletion stays in the object store.
-    const deleted = new Set(absent.length > 0 ? await this.options.topicStore.deletedIds() : []);
+    const deleted = new Set(absent.length > 0 ? await this.options.topicStore.deletion.deletedIds() : []);
     const removed = new Set(end.files.keys()).difference(new Set(files.map(({ path }) => path)));
     return {
       checksum,

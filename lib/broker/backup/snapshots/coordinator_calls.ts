@@ -12,8 +12,8 @@ import {
   TRANSACTION_SHARDS,
 } from "../../../cluster/membership/shard_layout.ts";
 import type { GroupOffset } from "../../../cluster/topics/deleted_topics.ts";
+import type { TopicIdentity } from "../../../cluster/topics/topic_files.ts";
 import type { Topics } from "../../../cluster/topics/topic_registry.ts";
-import type { TopicIdentity } from "../../../cluster/topics/topic_store.ts";
 import type { BrokerConfig } from "../../../config/broker_config.ts";
 import type { TopicAbort } from "../../../coordinator/transactions/transaction_coordinator.ts";
 import type { InterBrokerConnections } from "../../../network/client/broker_connections.ts";

@@ -81,7 +81,7 @@ export class SnapshotMaintenance implements Component {
     if (this.#hasDeleted && topicStore.deleted.retentionMs === 0) {
       this.#hasDeleted = false;
       // The operator leaves the files of the topics that it deletes.
-      await topicStore.sweep();
+      await topicStore.deletion.sweep();
     }
     // Periods are aligned, so the next controller keeps the rhythm, and a clock that was wrong blocks nothing.
     const periodOf = (wallMs: number) => Math.floor(wallMs / this.#intervalMs);
@@ -132,7 +132,7 @@ export class SnapshotMaintenance implements Component {
     for (const topic of await topicStore.deleted.list()) {
       if (folder !== dataFolder && !await exists(disk, `${folder}/${topic.topicId}`)) continue;
       logger.warn("purging a deleted topic to free space", { topic: topic.name, folder });
-      await topicStore.purge(topic);
+      await topicStore.deletion.purge(topic);
       if (!await isShort()) return;
     }
     for (const { id, kind } of snapshots) {

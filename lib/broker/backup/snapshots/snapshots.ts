@@ -3,7 +3,7 @@
  */
 
 import { createHash } from "node:crypto";
-import type { BackupSnapshot, SnapshotBasis } from "../../../backup/backup_leader.ts";
+import type { BackupSnapshot, SnapshotBasis } from "../../../backup/base_backups.ts";
 import type { ChainPlace } from "../../../backup/repository/repository.ts";
 import type { Suspect } from "../../../backup/snapshot_upload.ts";
 import {

@@ -24,7 +24,8 @@ import type { DataFolders } from "../../../cluster/topics/data_folders.ts";
 import type { DeletedTopic, GroupOffset, TopicDefinition } from "../../../cluster/topics/deleted_topics.ts";
 import { planTopic } from "../../../cluster/topics/topic_plan.ts";
 import { definitionOf, type Topic, type Topics } from "../../../cluster/topics/topic_registry.ts";
-import type { FolderTopicStore, TopicContent } from "../../../cluster/topics/topic_store.ts";
+import type { TopicContent } from "../../../cluster/topics/topic_staging.ts";
+import type { FolderTopicStore } from "../../../cluster/topics/topic_store.ts";
 import type { BrokerConfig } from "../../../config/broker_config.ts";
 import { overridesToJson } from "../../../config/topic_config.ts";
 import { cloneTopicRequest, undeleteTopicRequest } from "../../../protocol/messages/snapshots.ts";
@@ -152,7 +153,7 @@ export class TopicRecovery {
   async purge(params: Pick<UndeleteOrder, "topic" | "topicId">): Promise<number> {
     const { topicStore } = this.options;
     const found = (await topicStore.deleted.list()).filter((one) => isMeant(params, one));
-    for (const topic of found) await topicStore.purge(topic);
+    for (const topic of found) await topicStore.deletion.purge(topic);
     return found.length;
   }
 
@@ -213,7 +214,7 @@ export class TopicRecovery {
         return await writeLog(disk, target, { ...image, shares: moved(image.shares) }, { place, detachment });
       },
       isIntact: () => topicStore.deleted.isKept(home),
-      afterCommit: () => topicStore.purge(topic).catch(ignoreDiskError),
+      afterCommit: () => topicStore.deletion.purge(topic).catch(ignoreDiskError),
     });
     return { ...installed, leftGroupCount: leftGroups.size };
   }

@@ -27,7 +27,7 @@ async function openWorld(root: string, epoch: number) {
   const storage = await openStorage({ disk, clock, logger, dataFolders: [root], epoch });
   await addTopic(storage, "t");
   await storage.lock.stop();
-  await storage.topicStore.settled();
+  await storage.topicStore.leftovers.settled();
   hooked.operations.length = 0;
   const folder = `${root}/t`;
   return {

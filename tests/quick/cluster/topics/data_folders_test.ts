@@ -151,12 +151,12 @@ Deno.test("A deleted topic is removed from all folders, and from an unavailable 
     await Deno.rename(`${root}/x`, `${root}/away`);
     const one = store(await open(["base", "x"]));
     await one.delete(topic);
-    await one.settled();
+    await one.leftovers.settled();
     assert.equal(existsSync(`${root}/base/t`), false, "its name is free");
     assert.equal([...Deno.readDirSync(`${root}/base/.deleted`)].length, 1, "where it is, is not forgotten");
     await Deno.remove(`${root}/x`, { recursive: true }).catch(() => {});
     await Deno.rename(`${root}/away`, `${root}/x`);
-    await store(await open(["base", "x"])).sweep();
+    await store(await open(["base", "x"])).deletion.sweep();
     assert.equal(existsSync(`${root}/x/${ID}`), false);
     assert.deepEqual([...Deno.readDirSync(`${root}/base/.deleted`)], []);
   });

@@ -289,6 +289,6 @@ Deno.test("Topics that are deleted together are reported together, so that one a
   // More than one claim of the lock serves.
   const all = await Promise.all(Array.from({ length: 70 }, (_, at) => addTopic({ topics }, `t${at}`)));
   assert.deepEqual(await Promise.all(all.map((topic) => topics.delete(topic))), all.map(() => null));
-  await Promise.all([store.settled(), options.lock.stop()]);
+  await Promise.all([store.leftovers.settled(), options.lock.stop()]);
   assert.deepEqual(leftAtReport, all.map(() => 0));
 });

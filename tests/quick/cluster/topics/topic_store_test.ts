@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { silentLogger } from "../../../../lib/base/observability/logger.ts";
-import type { StoredTopic } from "../../../../lib/cluster/topics/topic_store.ts";
+import type { StoredTopic } from "../../../../lib/cluster/topics/topic_files.ts";
 import { type Disk, DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { LockingTopicStore } from "../../../support/brokers/cluster_state.ts";
 import { CachingDisk } from "../../../support/simulation/caching_disk.ts";
@@ -72,7 +72,7 @@ storageTest("A deleted topic frees its name at once; the new one has nothing of 
   await store.delete(topic("t"));
   await store.createTopic(topic("t", { topicId: ids[1] }));
   assert.deepEqual([...Deno.readDirSync(bench.path("t/0"))], []);
-  await store.settled();
+  await store.leftovers.settled();
   assert.deepEqual([...Deno.readDirSync(bench.path(".deleted"))], []);
   assert.deepEqual(await store.scan(), [topic("t", { topicId: ids[1] })]);
 });
@@ -91,13 +91,13 @@ storageTest("A later sweep removes the files of a deleted topic that could not b
   await store.createTopic(topic("t"));
   bench.hooked.hook = failing("remove", /\.deleted\/[^/]+$/, "not-empty");
   await store.delete(topic("t"));
-  await store.settled();
+  await store.leftovers.settled();
   assert.equal(messages.join(), "");
-  await store.sweep();
+  await store.deletion.sweep();
   assert.deepEqual(await store.scan(), []);
   assert.ok(messages.some((message) => message.includes("could not be removed yet")));
   bench.hooked.hook = () => {};
-  await store.sweep();
+  await store.deletion.sweep();
   assert.deepEqual([...Deno.readDirSync(bench.path(".deleted"))], []);
 });
 
@@ -108,11 +108,11 @@ storageTest(
     await store.createTopic(topic("t"));
     bench.hooked.hook = failing("remove", /\.deleted/, "not-empty");
     await store.delete(topic("t"));
-    await store.settled();
-    await store.sweep();
+    await store.leftovers.settled();
+    await store.deletion.sweep();
     assert.deepEqual(await store.scan(), []);
     bench.hooked.hook = () => {};
-    await store.sweep();
+    await store.deletion.sweep();
     assert.deepEqual([...Deno.readDirSync(bench.path(".deleted"))], []);
   },
 );
@@ -122,10 +122,10 @@ storageTest("A sweep keeps a topic that is being created, until the creation is 
   const making = bench.path(`.deleted/.new-${ids[0]}`);
   Deno.mkdirSync(making, { recursive: true });
   bench.clock.nowMs = Date.now();
-  await store.sweep();
+  await store.deletion.sweep();
   assert.ok(Deno.statSync(making).isDirectory);
   bench.clock.nowMs += 2 * 60 * 60 * 1000;
-  await store.sweep();
+  await store.deletion.sweep();
   assert.deepEqual([...Deno.readDirSync(bench.path(".deleted"))], []);
 });
 
@@ -154,7 +154,7 @@ storageTest("The longest topic name goes through create, takeover, roll, delete 
       await log.relinquish();
     }
     await store.delete(topic(name, { topicId }));
-    await store.settled();
+    await store.leftovers.settled();
   }
   for (const path of bench.hooked.operations) assert.ok(path.slice(path.indexOf(" ") + 1).length <= 255, path);
   assert.deepEqual(await store.scan(), []);
@@ -169,7 +169,7 @@ storageTest("A topic creation fails completely if a sweep removes it as abandone
   const store = storeOn(bench);
   bench.clock.nowMs = Date.now() + 2 * 60 * 60 * 1000;
   bench.hooked.hook = (operation, path) =>
-    operation === "makeFolder" && path.endsWith("/1") ? store.sweep() : undefined;
+    operation === "makeFolder" && path.endsWith("/1") ? store.deletion.sweep() : undefined;
   await assert.rejects(store.createTopic(topic("t", { partitions: [0, 1, 2] })), DiskError);
   assert.deepEqual(await store.scan(), []);
 });
@@ -183,10 +183,10 @@ storageTest(
     for (const store of [first, second]) assert.deepEqual(await store.scan(), []);
     // The folder stays in `.deleted` for a while, as that of a topic that can be undeleted does.
     bench.hooked.hook = failing("remove", /\.deleted\/t-[^/]+(\/\.deleting)?$/, "permission");
-    await first.finishDeletion("t");
+    await first.deletion.finishDeletion("t");
     await first.createTopic(topic("t", { topicId: ids[1] }));
-    await second.finishDeletion("t");
-    await Promise.all([first.settled(), second.settled()]);
+    await second.deletion.finishDeletion("t");
+    await Promise.all([first.leftovers.settled(), second.leftovers.settled()]);
     assert.deepEqual((await storeOn(bench).scan()).map(({ topicId }) => topicId), [ids[1]]);
   },
 );

@@ -10,7 +10,7 @@ import { readInheritance } from "../../../../lib/backup/settings/inheritance.ts"
 import { ProducerIds } from "../../../../lib/broker/shards/producer_ids.ts";
 import { refuseKafkaFolders, refuseUnfinishedRestore } from "../../../../lib/cluster/controller/startup_checks.ts";
 import { readGeneration } from "../../../../lib/cluster/membership/generation_file.ts";
-import { idFile } from "../../../../lib/cluster/topics/topic_store.ts";
+import { idFile } from "../../../../lib/cluster/topics/topic_files.ts";
 import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
 import { exists } from "../../../../lib/volume/disk/exists.ts";
 import { listIfExists } from "../../../../lib/volume/disk/list_if_exists.ts";

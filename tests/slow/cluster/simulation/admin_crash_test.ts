@@ -90,7 +90,7 @@ Deno.test("A crash after any disk call loses no acknowledged admin change, and l
   pictures.push(picture(world));
   const before = whole.operations;
   assert.equal(await run(world, () => void pictures.push(picture(world))), steps.length);
-  await world.store.settled();
+  await world.store.leftovers.settled();
   const calls = whole.operations - before;
   assert.equal(new Set(pictures).size, pictures.length, "each step is to be told from the one before");
 
@@ -101,7 +101,7 @@ Deno.test("A crash after any disk call loses no acknowledged admin change, and l
       disk.crashAfter(disk.operations + call);
       const answered = await run(world, () => {});
       disk.crash();
-      await world.store.settled();
+      await world.store.leftovers.settled();
       const after = picture(await start(disk.restart(), random));
       const allowed = pictures.slice(answered, answered + 2);
       assert.ok(

@@ -80,7 +80,7 @@ class World {
 
   /** Describes what a new process finds after a sweep. */
   async picture(): Promise<string> {
-    await (await this.start(9)).store.sweep();
+    await (await this.start(9)).store.deletion.sweep();
     const { topics, config, quotaStore } = await this.start(9);
     return [
       ...[...topics.all()].flatMap((

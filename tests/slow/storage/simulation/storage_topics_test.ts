@@ -4,7 +4,7 @@
  */
 
 import assert from "node:assert/strict";
-import type { StoredTopic } from "../../../../lib/cluster/topics/topic_store.ts";
+import type { StoredTopic } from "../../../../lib/cluster/topics/topic_files.ts";
 import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { LockingTopicStore } from "../../../support/brokers/cluster_state.ts";
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
@@ -59,7 +59,7 @@ const operations: Readonly<Record<string, Operation>> = {
     after: null,
     run: async (store) => {
       await store.delete(TOPIC);
-      await store.settled();
+      await store.leftovers.settled();
     },
   },
 };
@@ -126,7 +126,7 @@ async function crashAt({ before, after, run }: Operation, point: number, seed: n
   await world.store().createTopic(SUCCESSOR);
   world.disk = world.disk.restart();
   world.clock.advance(2 * HOUR_MS);
-  await world.store().sweep();
+  await world.store().deletion.sweep();
   assert.deepEqual(await world.topic(), SUCCESSOR);
   assert.deepEqual(await world.disk.list("/data/.deleted").catch(() => []), []);
   return calls;

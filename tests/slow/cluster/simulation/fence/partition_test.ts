@@ -117,7 +117,7 @@ const rivals: Record<string, (rival: Broker, owner: Broker) => Promise<unknown>>
   },
   async "a recreated topic"(rival) {
     // The old files stay, as they do while a broker has them open.
-    await rival.store.locked("t", (fence) => rival.store.deleteTopic(fence, OLD, () => new Promise(() => {})));
+    await rival.store.locked("t", (fence) => rival.store.deletion.deleteTopic(fence, OLD, () => new Promise(() => {})));
     await rival.store.createTopic(NEW);
     await fill(rival, NEW);
   },

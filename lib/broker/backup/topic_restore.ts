@@ -1,0 +1,144 @@
+/** Restores one topic from a backup into the running cluster. */
+
+import type { Assessment } from "../../backup/assessment.ts";
+import type { BackupLeader } from "../../backup/backup_leader.ts";
+import { findBackups } from "../../backup/catalog.ts";
+import { renewPins } from "../../backup/pins.ts";
+import { SharedProgress } from "../../backup/repository/progress.ts";
+import type { RestoreReport } from "../../backup/restore.ts";
+import { RestoreSource } from "../../backup/restore_source.ts";
+import type { RetentionReport } from "../../backup/restored_settings.ts";
+import { snapshotIdOf } from "../../backup/snapshots/snapshot_store.ts";
+import { readCoordinators } from "../../backup/snapshots/stored_coordinators.ts";
+import type { Stores } from "../../backup/store_work.ts";
+import { requirePoint, RESTORE_SAMPLE_BYTES, SAMPLE_BYTES } from "../../backup/verdict.ts";
+import { CommandFailure } from "../../base/command_errors.ts";
+import { ErrorCode, KafkaError } from "../../base/errors.ts";
+import type { DataFolders } from "../../cluster/topics/data_folders.ts";
+import type { Topics } from "../../cluster/topics/topic_registry.ts";
+import type { FolderTopicStore } from "../../cluster/topics/topic_store.ts";
+import { storeUrl } from "../../config/backup_settings.ts";
+import type { BrokerConfig } from "../../config/broker_config.ts";
+import { restoreTopicRequest } from "../../protocol/messages/snapshots.ts";
+import type { ValueOf } from "../../protocol/schema.ts";
+import { folderOf } from "../../volume/disk/atomic_replace.ts";
+import { ignoreDiskError } from "../../volume/disk/disk.ts";
+import type { Platform } from "../../volume/platform.ts";
+import type { Progress } from "./snapshots/jobs.ts";
+import type { Snapshots } from "./snapshots/snapshots.ts";
+import type { TopicRecovery } from "./snapshots/topic_recovery.ts";
+
+export type RestoreOrder = Omit<ValueOf<typeof restoreTopicRequest>, "jobId">;
+
+export interface TopicRestoreOptions extends Pick<Platform, "disk" | "clock" | "random"> {
+  readonly config: BrokerConfig;
+  readonly clusterId: string;
+  readonly folders: DataFolders;
+  readonly topics: Topics;
+  readonly topicStore: FolderTopicStore;
+  readonly stores: Stores;
+  readonly snapshots: Snapshots;
+  readonly recovery: TopicRecovery;
+  /** Must have loaded its state. */
+  readonly backupLeader: Pick<BackupLeader, "state" | "update">;
+}
+
+/** The caller must keep garbage collection from running during a restore. */
+export class TopicRestore {
+  constructor(private readonly options: TopicRestoreOptions) {}
+
+  /**
+   * Makes a topic from a backup. Under its own name, the topic gets its groups' offsets too. Open transactions abort.
+   * @param own the URL of the cluster's own repository
+   */
+  async restore(own: string | null, params: RestoreOrder, progress?: Progress): Promise<RestoreReport> {
+    const { disk, clock, random, clusterId, folders, topics, topicStore, stores, recovery, snapshots } = this.options;
+    const found = await this.#assessTopic(own, params);
+    const point = requirePoint(found, params.acceptsLosses || params.validateOnly);
+    const { backup: { url, ...backup }, topics: [topic], takenMs, lacks, unreadBytes } = point;
+    const { newName: name, configs } = params;
+    const replaces = params.replaces ? topics.get(name) : undefined;
+    const report = (retention: RetentionReport, pinProblem: string | null = null) => {
+      const restored = [{ topic: name, partitions: topic.partitionCount, retention }];
+      return { url, id: backup.id, takenMs, lacks, unreadBytes, clusterId, topics: restored, pinProblem };
+    };
+    const planned = await recovery.validate({ name, topic, configs, replaces });
+    if (params.validateOnly) return report(planned);
+
+    const pins = url === own ? [] : [{ url, key: `pins/${random.uuid()}.json`, backup }];
+    const [pinProblem] = await renewPins({ stores, clock }, pins);
+    if (url !== own) {
+      await this.options.backupLeader.update((state) => ({
+        pins: [...state.pins, ...pins],
+        stubs: { ...state.stubs, urls: [...state.stubs.urls, url] },
+      }));
+    }
+    // After a crash, this folder is removed like an unfinished snapshot.
+    const scratch = snapshotIdOf(clock.wallMs(), random.uuid());
+    await using _ = { [Symbol.asyncDispose]: () => snapshots.store.remove(scratch).catch(ignoreDiskError) };
+    const source = await RestoreSource.open({ disk, stores }, point);
+    await source.writeClusterFiles(snapshots.store.folderOf(scratch));
+    const { committing, offsets: stored } = await readCoordinators(disk, snapshots.store.folderOf(scratch), topic);
+    const offsets = stored.map((one) => {
+      const endOffset = source.endOfOlder(topic.name, one.partition);
+      return one.offset > endOffset ? { ...one, offset: endOffset } : one;
+    });
+    const groups = name === topic.name ? undefined : [];
+    if (replaces) await snapshots.take({ kind: "restore", topics: [name], progress });
+    const { retention } = await recovery.install({
+      name,
+      topic,
+      sourceId: topic.topicId,
+      configs,
+      replaces,
+      progress,
+      offsets: name === topic.name ? offsets : [],
+      folders: await folders.choose(topic.partitionCount),
+      write: (index, folder, ending) => source.writePartition(topic, index, folder, { ...ending, committing, groups }),
+      async afterCommit() {
+        // Backups keep a vanished topic so that it can be restored. That is done, so record the old topic as deleted.
+        if (lacks.gaps.some(({ cause }) => cause === "vanished")) await topicStore.deletion.recordDeletion(topic);
+      },
+    });
+    return report(retention, pinProblem);
+  }
+
+  /** Finds the last point that has the topic, or the point of the wanted time. */
+  async #assessTopic(
+    own: string | null,
+    { url: given, backup, topic, timeMs, acceptsLosses }: RestoreOrder,
+  ): Promise<Assessment> {
+    const choice = { topic, id: backup ?? undefined, timeMs: timeMs < 0 ? undefined : timeMs };
+    const readBytes = acceptsLosses ? Infinity : SAMPLE_BYTES;
+    const query = {
+      ...choice,
+      readBytes,
+      readDownloadBytes: RESTORE_SAMPLE_BYTES,
+      readsIncrements: true,
+    };
+    let first: string | undefined;
+    for (const url of await this.#findRepositories(own, given, choice.id)) {
+      const found = await this.options.stores.assess(url, query, new SharedProgress());
+      if (typeof found.best !== "string") return found;
+      first ??= found.best;
+    }
+    throw new KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, first);
+  }
+
+  /** The broker's credentials may reach other clusters' backups. A client gets to see neither their records nor their names. */
+  async #findRepositories(own: string | null, url: string | null, id: string | undefined): Promise<string[]> {
+    const { stores, config } = this.options;
+    const family = [...own === null ? [] : [own], ...this.options.backupLeader.state!.ancestors.toReversed()];
+    const given = url?.replace(/\/$/, "") ?? family.at(0) ?? "";
+    const meant = family.filter((one) => [one, folderOf(one)].includes(given));
+    if (meant.length > 0) return meant;
+    const isAllowed = (allowed: string) => [given, folderOf(given)].includes(allowed.replace(/\/$/, ""));
+    if (storeUrl.accepts(given) && config.get("backup.restore.urls").some(isAllowed)) {
+      return [await findBackups(stores, given, id)];
+    }
+    throw new CommandFailure(
+      "a running cluster restores only from its own repository, from those that it was restored from, and from " +
+        "backup.restore.urls",
+    );
+  }
+}
