@@ -41,6 +41,12 @@ export function flowControlOf(tcp: TcpSocket): { pause(): void; resume(): void }
   return { pause: () => handle.readStop(), resume: () => handle.readStart() };
 }
 
+/** Lets empty writes finish, which they never do on the runtime's TLS socket. `node:http` ends some responses with one. */
+export function finishEmptyWrites(socket: TLSSocket): void {
+  const write = socket._write.bind(socket);
+  socket._write = (bytes, encoding, done) => bytes.length > 0 ? write(bytes, encoding, done) : done();
+}
+
 export interface ReadOptions {
   /** Gets decrypted bytes, which are valid only during the call. */
   onData(bytes: Uint8Array): void;

@@ -9,6 +9,7 @@ import { Buffer } from "node:buffer";
 import { type IncomingMessage, Server, type ServerResponse } from "node:http";
 import { Duplex } from "node:stream";
 import { createSecureContext, type SecureContext, TLSSocket } from "node:tls";
+import { finishEmptyWrites } from "../../deno_internals/tls_socket.ts";
 import type { HttpHandler, HttpRequest, HttpTls, TextResponse } from "./http_handler.ts";
 
 const READ_BYTES = 16 * 1024;
@@ -145,9 +146,7 @@ function decrypted(tcp: Duplex, { identity, policy }: HttpTls): TLSSocket {
   // A paused TLS socket would continue decrypting into memory.
   const follow = () => socket.isPaused() ? tcp.pause() : tcp.resume();
   socket.on("pause", follow).on("resume", follow);
-  // `node:http` ends some responses with an empty write, which a TLS socket would never finish.
-  const write = socket._write.bind(socket);
-  socket._write = (bytes, encoding, done) => bytes.length > 0 ? write(bytes, encoding, done) : done();
+  finishEmptyWrites(socket);
   return socket.once("secure", () => {
     if (policy.unwanted.includes(socket.getCipher().standardName)) socket.destroy();
   });

@@ -14,7 +14,8 @@ import { codeOnly, importsOf, readSource, sourceFiles } from "../../support/sour
 const layers: Record<string, readonly string[]> = {
   "": ["deno.json", "lib", "cli", "main.ts"],
   "lib": [
-    "partition_state.ts base deno_internals",
+    "deno_internals",
+    "partition_state.ts base",
     "protocol config",
     "volume",
     "storage network",
