@@ -56,7 +56,7 @@ export interface SegmentName {
 export interface WalPointer {
   readonly epoch: number;
   readonly nodeId: number;
-  /** Names the manifest that lists the files of the WAL. Equal to `walId`, except in folders of kaas 0.2.0. */
+  /** Names the manifest that lists the files of the WAL. Equal to `walId`, except in data format 2. */
   readonly manifestId: string;
   readonly walId: string;
   /** Identifies the log in the WAL. No other topic or leader epoch has the same. */
@@ -65,7 +65,7 @@ export interface WalPointer {
   readonly committedOffset?: number;
 }
 
-/** A file with which versions up to 0.7.0 recorded a loss; see `storage/repair/legacy_losses.ts`. */
+/** A file with which versions up to 0.7.0 recorded a loss; see `storage/migrations/legacy_losses.ts`. */
 export interface LegacyLossFile {
   readonly name: string;
   /** The base offset of the segment that lacks records; −1 if the name does not tell. */

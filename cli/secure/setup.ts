@@ -13,7 +13,6 @@ import { clientProperties } from "../../lib/admin/operations/security.ts";
 import { storedUsers, storePassword } from "../../lib/admin/operations/users.ts";
 import { runningBrokers } from "../../lib/admin/operations/volume.ts";
 import { formatAddress } from "../../lib/base/ip_address.ts";
-import { requireReadableVolume } from "../../lib/cluster/topics/readable_volume.ts";
 import { BrokerConfig } from "../../lib/config/broker_config.ts";
 import { parseProperties } from "../../lib/config/properties.ts";
 import type { ListenerAddress } from "../../lib/network/server/listener.ts";
@@ -28,6 +27,7 @@ import { makeDurableFolder } from "../../lib/volume/disk/durable_folder.ts";
 import { exists } from "../../lib/volume/disk/exists.ts";
 import { type FileReplacer, unfenced } from "../../lib/volume/disk/json_file.ts";
 import { clusterFolderOf } from "../../lib/volume/layout.ts";
+import { requireKnownFormat } from "../../lib/volume/state/format_version.ts";
 import type { StateOptions } from "../../lib/volume/state/state_file.ts";
 import { withState } from "../admin/volume_state.ts";
 import type { CommandContext } from "../command_context.ts";
@@ -63,7 +63,7 @@ async function setUpCluster(state: StateOptions, bootstrap: string, isIssuer: bo
     fence.replace([{ path: `${folder}/${name}`, bytes: new TextEncoder().encode(text), isPrivate: true }]);
   const clientFile = (cert: string, password: string | null) =>
     clientProperties({ bootstrap, hasTls: true, caCerts: isIssuer ? cert : "", user: ADMINISTRATOR, password });
-  await requireReadableVolume(disk, [dataFolder]);
+  await requireKnownFormat(disk, dataFolder);
   if (await read("ca.crt") !== "") {
     const issuer = await ca();
     if (!await exists(disk, clientFileIn(dataFolder))) {

@@ -6,7 +6,7 @@ import { errorText } from "../../lib/base/observability/logger.ts";
 import { DiskError } from "../../lib/volume/disk/disk.ts";
 import { keepOwnerOf, realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { clusterFolderOf } from "../../lib/volume/layout.ts";
-import { UnknownFormatError } from "../../lib/volume/state/format_version.ts";
+import { requireKnownFormat, UnknownFormatError } from "../../lib/volume/state/format_version.ts";
 import type { CommandContext } from "../command_context.ts";
 import { defaultDataFolder } from "./default_folder.ts";
 
@@ -37,9 +37,8 @@ export async function usedDataFolderOf(...args: Parameters<typeof dataFolderOf>)
  * @throws {CommandFailure}
  */
 export async function checkFormat(dataFolder: string): Promise<void> {
-  const { requireReadableVolume } = await import("../../lib/cluster/topics/readable_volume.ts");
   try {
-    await requireReadableVolume(realDisk, [dataFolder]);
+    await requireKnownFormat(realDisk, dataFolder);
     await keepOwnerOf(dataFolder);
   } catch (error) {
     if (!(error instanceof UnknownFormatError || error instanceof DiskError)) throw error;

@@ -2,7 +2,7 @@ import { offsetsText, union } from "../base/offset_range.ts";
 import type { DataFolders } from "../cluster/topics/data_folders.ts";
 import { pendingWalPointers } from "../partition_state.ts";
 import { isInTransaction } from "../storage/image/log_image.ts";
-import { hasUnreportedLoss } from "../storage/repair/legacy_losses.ts";
+import { hasUnreportedLoss } from "../storage/migrations/legacy_losses.ts";
 import { acceptLosses, type Loss, recordedLosses, shownOffsets } from "../storage/repair/loss_report.ts";
 import { readSnapshot } from "../storage/side_files/producer_snapshot.ts";
 import { listedPartitionFolder } from "../storage/takeover/partition_folder.ts";

@@ -84,6 +84,7 @@ export const CI_FILES: Readonly<Record<string, number>> = {
   "tests/slow/security/own_operations/own_operations_test.ts": 10,
   "tests/slow/upgrade/fixture_test.ts": 61,
   "tests/slow/upgrade/loss_fixture_test.ts": 30,
+  "tests/slow/upgrade/simulation/migration_test.ts": 7,
   "tests/slow/storage/lost_files_test.ts": 45,
 };
 

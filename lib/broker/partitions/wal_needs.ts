@@ -6,7 +6,7 @@ import type { FolderTopicStore } from "../../cluster/topics/topic_store.ts";
 import { neededWals, partitionStateOf, pendingWalPointers } from "../../partition_state.ts";
 import type { FolderResources } from "../../storage/log/resources.ts";
 import { withUnservedLog } from "../../storage/unserved_log.ts";
-import type { EntriesNeeded, LeftEntries } from "../../storage/wal/wal_folder.ts";
+import type { EntriesNeeded, LeftEntries } from "../../storage/wal/wal_files.ts";
 import { ignoreDiskError, ignoreGone, ignoreNotFound } from "../../volume/disk/disk.ts";
 import { DELETED_FOLDER } from "../../volume/layout.ts";
 import type { Platform } from "../../volume/platform.ts";

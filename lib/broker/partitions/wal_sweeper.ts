@@ -9,8 +9,9 @@ import { errorText } from "../../base/observability/logger.ts";
 import type { LeaseWatch } from "../../cluster/lease/lease_watch.ts";
 import type { BrokerRecord } from "../../cluster/membership/broker_record.ts";
 import type { Membership } from "../../cluster/membership/membership.ts";
-import { allFilesOf, readWalFolder, walFolderOf } from "../../storage/wal/wal_files.ts";
-import { type EntriesNeeded, WalFolder } from "../../storage/wal/wal_folder.ts";
+import { isFormat2File } from "../../storage/migrations/format_2_wal.ts";
+import { allFilesOf, type EntriesNeeded, readWalFolder, walFolderOf } from "../../storage/wal/wal_files.ts";
+import { WalFolder } from "../../storage/wal/wal_folder.ts";
 import { FencedError } from "../../volume/fence.ts";
 import { walNeeds, type WalNeedsOptions } from "./wal_needs.ts";
 import type { WriteAheadLogs } from "./write_ahead_logs.ts";
@@ -104,7 +105,8 @@ export class WalSweeper {
     const own = nodeId === membership.nodeId ? wals.in(dataFolder) : undefined;
     if (own?.hasLeftovers) return await own.sweep(this.#needsIn(dataFolder));
     if (this.#emptyAt.get(path) === epoch) return;
-    if (allFilesOf(await readWalFolder(disk, path)).length > 0) {
+    const listing = await readWalFolder(disk, path);
+    if (allFilesOf(listing).length > 0 || listing.names.some(isFormat2File)) {
       if (own) await own.sweep(this.#needsIn(dataFolder));
       else {
         // Fence with the epoch of the node's ended session, so that its next session takes precedence over this sweep.

@@ -6,11 +6,10 @@ import { dataFoldersOf, isCordoned } from "../../config/data_folder_settings.ts"
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import { clusterFolderOf } from "../../volume/layout.ts";
-import { FORMAT_VERSION, PREVIOUS_FORMAT } from "../../volume/state/format_version.ts";
+import { FORMAT_VERSION, PREVIOUS_FORMAT, requireKnownFormat } from "../../volume/state/format_version.ts";
 import { clusterIdOf } from "../membership/cluster_id.ts";
 import { brokersFolder } from "../membership/membership.ts";
 import { DataFolders } from "../topics/data_folders.ts";
-import { requireReadableVolume } from "../topics/readable_volume.ts";
 import { raiseFormat } from "./format_upgrade.ts";
 import { refuseKafkaFolders, requireCluster, requireSharedFolder } from "./startup_checks.ts";
 
@@ -26,7 +25,6 @@ export interface Volume {
  * Opens the configured data folders. What it creates is durable when it resolves.
  * @throws {DiskError}
  * @throws {UnknownFormatError}
- * @throws {LegacyWalError}
  * @throws {OlderVersionError} if a process is running whose format this version cannot write
  * @throws {Error} if a folder belongs to Kafka, lacks its cluster, is in the wrong position, or should be shared and is not
  */
@@ -38,7 +36,7 @@ export async function openVolume(
   const [dataFolder] = paths;
   const clusterFolder = clusterFolderOf(dataFolder);
   await requireCluster(options);
-  const format = await requireReadableVolume(disk, paths);
+  const format = await requireKnownFormat(disk, dataFolder);
   await refuseKafkaFolders(options);
   await DataFolders.assertOrder(disk, paths);
   await makeDurableFolder(disk, brokersFolder(dataFolder));

@@ -179,12 +179,6 @@ export class DataFolders {
     return folders;
   }
 
-  /** Returns the paths registered on the volume, home first; only `home` if the list is damaged. @throws {DiskError} */
-  static async registeredPaths(disk: Disk, home: string): Promise<string[]> {
-    const { value } = await knownFile(disk, home).read();
-    return [home, ...value?.folders.map(({ path }) => path) ?? []];
-  }
-
   /** All paths, home first. */
   get paths(): readonly string[] {
     return this.options.paths;

@@ -38,7 +38,7 @@ const loss = z.object({
 });
 const schema = z.object({
   losses: z.array(loss).readonly(),
-  /** Whether the producer snapshot was derived without the lost records; see `legacy_losses.ts`. */
+  /** Whether the producer snapshot was derived without the lost records; see `migrations/legacy_losses.ts`. */
   isDerived: z.boolean().optional(),
 });
 

@@ -1,9 +1,9 @@
 import { basename } from "node:path";
 import { intersection, rangeOf } from "../../base/offset_range.ts";
 import { LOSS_NAME } from "../../partition_state.ts";
+import type { InheritedLosses } from "../migrations/legacy_losses.ts";
 import type { Segment } from "../segment/segment.ts";
 import type { ExaminedLog, Finding } from "./examination.ts";
-import type { InheritedLosses } from "./legacy_losses.ts";
 import { type EarlierLoss, type Loss, type LossReport, reportFile } from "./loss_report.ts";
 import type { Rebuilt } from "./rebuild.ts";
 

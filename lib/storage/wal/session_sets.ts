@@ -3,7 +3,8 @@
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { assert } from "../../base/errors.ts";
 import { decodeLabel } from "./wal_entry.ts";
-import { ASKED_AT_ONCE, type EntriesNeeded, type LeftEntries, type WalFolder } from "./wal_folder.ts";
+import type { EntriesNeeded, LeftEntries } from "./wal_files.ts";
+import { ASKED_AT_ONCE, type WalFolder } from "./wal_folder.ts";
 import type { LogInSet, WalLog } from "./wal_log.ts";
 import type { WalWriter } from "./wal_writer.ts";
 

@@ -15,6 +15,7 @@
  */
 
 import * as z from "zod";
+import type { WalPointer } from "../../partition_state.ts";
 import { folderOf } from "../../volume/disk/atomic_replace.ts";
 import { DiskError, ignoreNotFound, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { JsonFile } from "../../volume/disk/json_file.ts";
@@ -26,6 +27,7 @@ import {
   saltOf,
   scanEntries,
   type ScanProgress,
+  type SegmentPiece,
   UNSCANNED,
   type WalEntry,
   type WalLabel,
@@ -60,6 +62,8 @@ export interface WalListing {
   readonly found: readonly WalFile[];
   /** The names of the manifests that were not read. */
   readonly unread: ReadonlySet<string>;
+  /** All names in the folder. */
+  readonly names: readonly string[];
 }
 
 /** Which logs have entries in a file set. */
@@ -73,6 +77,33 @@ export interface SetContents {
   /** Whether the set's own files have its last commit table, which gives the final count of durable commits. */
   isClosed: boolean;
 }
+
+export interface LoggedPiece extends Pick<SegmentPiece, "segmentBase" | "position" | "endOffset"> {
+  /** A view of a resizable buffer, which not every API of the runtime accepts. */
+  readonly batches: Uint8Array;
+}
+
+/** The records of one log that were found in a WAL, and what is known about lost records. */
+export interface LoggedTail {
+  /** The intact pieces, in log order. The last ones may follow a torn commit. */
+  readonly pieces: readonly LoggedPiece[];
+  /** The offset below which the log was synced; 0 if the WAL does not tell. */
+  readonly syncedOffset: number;
+  /** False if damage to the WAL may hide acknowledged records at or past `syncedOffset`. */
+  readonly isEndKnown: boolean;
+  /** The damaged WAL files that may have held entries of this log; the WAL's folder if its manifest is lost. */
+  readonly damagedPaths: readonly string[];
+  /** Set if one of `damagedPaths` exists, but cannot be read. */
+  readonly readError: DiskError | undefined;
+}
+
+/** The entries of one log in one file set. */
+export interface LeftEntries extends WalLabel, Pick<WalPointer, "walId" | "logId"> {
+  readonly sequence: number;
+}
+
+/** Returns whether a takeover may still need the entries. Sweeps remember the answer false, so it must be final. */
+export type EntriesNeeded = (entries: LeftEntries) => boolean | Promise<boolean>;
 
 export function walFolderOf(dataFolder: string, nodeId: number): string {
   return `${dataFolder}/${WAL_FOLDER}/${nodeId}`;
@@ -115,11 +146,11 @@ export async function readWalFolder(disk: ReadOnlyDisk, folder: string, walId?: 
   if (walId !== undefined && manifests.length === 0 && (await readEmptied(disk, folder)).includes(walId)) {
     manifests.push({ name: manifestNameOf(walId), folderId: walId, brokerEpoch: -1, files: [] });
   }
-  return { manifests, found, unread: present.difference(wanted) };
+  return { manifests, found, unread: present.difference(wanted), names };
 }
 
 /** Returns the files that a manifest lists and the files that exist. Most files therefore appear twice. */
-export function allFilesOf({ manifests, found }: Omit<WalListing, "unread">): WalFile[] {
+export function allFilesOf({ manifests, found }: Pick<WalListing, "manifests" | "found">): WalFile[] {
   return [...manifests.flatMap(({ files }) => files), ...found];
 }
 

@@ -14,7 +14,7 @@ import { Buffer } from "node:buffer";
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { Mutex } from "../../base/async/mutex.ts";
 import { settleAll } from "../../base/async/settle_all.ts";
-import { neededWals, partitionStateOf, type WalPointer } from "../../partition_state.ts";
+import { neededWals, partitionStateOf } from "../../partition_state.ts";
 import { folderOf } from "../../volume/disk/atomic_replace.ts";
 import { DiskError, ignoreDiskError, ignoreNotFound, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
@@ -22,13 +22,14 @@ import { Fence, type TemporaryPath } from "../../volume/fence.ts";
 import { DELETED_FOLDER } from "../../volume/layout.ts";
 import { topicFolders } from "../../volume/own_entries.ts";
 import type { Platform } from "../../volume/platform.ts";
+import { isFormat2File, sweepFormat2Files } from "../migrations/format_2_wal.ts";
 import type { HandleBudget } from "../segment/handle_budget.ts";
 import { SegmentFile } from "../segment/segment_file.ts";
 import { LANES } from "./commit_table.ts";
-import type { WalLabel } from "./wal_entry.ts";
 import {
   allFilesOf,
   emptiedFile,
+  type EntriesNeeded,
   manifestFile,
   manifestNameOf,
   readEmptied,
@@ -56,14 +57,6 @@ export interface LaneFile {
   /** Includes the bytes of an earlier set, and the zeros that were written ahead. */
   sizeBytes: number;
 }
-
-/** The entries of one log in one file set. */
-export interface LeftEntries extends WalLabel, Pick<WalPointer, "walId" | "logId"> {
-  readonly sequence: number;
-}
-
-/** Returns whether a takeover may still need the entries. Sweeps remember the answer false, so it must be final. */
-export type EntriesNeeded = (entries: LeftEntries) => boolean | Promise<boolean>;
 
 /** What a sweep has read of a file set, cached so that later sweeps need not read the set again. */
 interface KeptSet extends SetContents {
@@ -172,7 +165,9 @@ export class WalFolder implements AsyncDisposable {
         }
       }
       if (listing.unread.size >= 2 * KEPT_MANIFESTS) await this.#removeOldManifests(listing.unread);
-      return staying.size > 0;
+      const hasFormat2 = listing.names.some(isFormat2File) &&
+        await sweepFormat2Files(this.fence, areNeeded, (walId) => this.#isPointedTo(walId));
+      return staying.size > 0 || hasFormat2;
     });
   }
 
@@ -203,8 +198,11 @@ export class WalFolder implements AsyncDisposable {
       if (await areNeeded({ ...label, walId, logId, sequence })) isNeeded = true;
       else kept.unneededIds.add(logId);
     });
-    const { disk, folder } = this.fence;
-    return isNeeded || (kept.hasUnknownLogs && await isPointedTo(disk, folderOf(folderOf(folder)), walId));
+    return isNeeded || (kept.hasUnknownLogs && await this.#isPointedTo(walId));
+  }
+
+  #isPointedTo(walId: string): Promise<boolean> {
+    return isPointedTo(this.fence.disk, folderOf(folderOf(this.fence.folder)), walId);
   }
 
   /** Rewrites WAL files without the batches that no log needs any more. */

@@ -10,10 +10,20 @@ import { Mutex } from "../../base/async/mutex.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
 import type { WalPointer } from "../../partition_state.ts";
 import { type DiskError, isGone, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
+import { Format2Wal, isFormat2Pointer } from "../migrations/format_2_wal.ts";
 import { KnownCommits, laneOf, tableIn } from "./commit_table.ts";
-import { isEmptyLegacyWal } from "./legacy_wal.ts";
-import type { ScanProgress, SegmentPiece, WalEntry } from "./wal_entry.ts";
-import { isFileLost, readWalFolder, scanWalFile, setsOf, type WalFile, walFileName, walFolderOf } from "./wal_files.ts";
+import type { ScanProgress, WalEntry } from "./wal_entry.ts";
+import {
+  isFileLost,
+  type LoggedPiece,
+  type LoggedTail,
+  readWalFolder,
+  scanWalFile,
+  setsOf,
+  type WalFile,
+  walFileName,
+  walFolderOf,
+} from "./wal_files.ts";
 
 /** The cached entries of a WAL are dropped when no takeover has asked for them for this long. */
 const KEPT_MS = 10_000;
@@ -28,50 +38,23 @@ export interface WalSource {
   readonly assignedMs?: number | undefined;
 }
 
-export interface LoggedPiece extends Pick<SegmentPiece, "segmentBase" | "position" | "endOffset"> {
-  /** A view of a resizable buffer, which not every API of the runtime accepts. */
-  readonly batches: Uint8Array;
-}
-
-/** The records of one log that were found in a WAL, and what is known about lost records. */
-export interface LoggedTail {
-  /** The intact pieces, in log order. The last ones may follow a torn commit. */
-  readonly pieces: readonly LoggedPiece[];
-  /** The offset below which the log was synced; 0 if the WAL does not tell. */
-  readonly syncedOffset: number;
-  /** False if damage to the WAL may hide acknowledged records at or past `syncedOffset`. */
-  readonly isEndKnown: boolean;
-  /** The damaged WAL files that may have held entries of this log; the WAL's folder if its manifest is lost. */
-  readonly damagedPaths: readonly string[];
-  /** Set if one of `damagedPaths` exists, but cannot be read. */
-  readonly readError: DiskError | undefined;
-}
-
-const EMPTY_TAIL: LoggedTail = {
-  pieces: [],
-  syncedOffset: 0,
-  isEndKnown: true,
-  damagedPaths: [],
-  readError: undefined,
-};
-
 export class WalReader {
-  readonly #wals = new Map<string, ReadWal>();
+  readonly #wals = new Map<string, ReadWal | Format2Wal>();
 
   /** Returns the entries that a partition's pointer refers to. No handle stays open. @throws {DiskError} */
   async read(source: WalSource, pointer: WalPointer): Promise<LoggedTail> {
-    const { disk, clock, dataFolder } = source;
+    const { clock, dataFolder } = source;
     const folder = walFolderOf(dataFolder, pointer.nodeId);
-    if (await isEmptyLegacyWal(disk, folder, pointer)) return EMPTY_TAIL;
     const key = `${folder}/${pointer.walId}`;
-    const wal = this.#wals.get(key) ?? new ReadWal(folder, pointer.walId);
+    const wal = this.#wals.get(key) ??
+      (isFormat2Pointer(pointer) ? new Format2Wal(folder, pointer) : new ReadWal(folder, pointer.walId));
     this.#wals.set(key, wal);
     try {
       return await wal.tailOf(source, pointer.logId);
     } finally {
       wal.expiry?.cancel();
       // The WAL of a live broker keeps getting new sets. Drop the cache, or the entries of removed sets would pile up.
-      if (wal.removedSets.size > 0) this.#wals.delete(key);
+      if (wal instanceof ReadWal && wal.removedSets.size > 0) this.#wals.delete(key);
       else wal.expiry = clock?.schedule(KEPT_MS, () => this.#wals.delete(key));
     }
   }

@@ -13,7 +13,8 @@ import { baseOffset } from "../../protocol/records/batch.ts";
 import { folderOf } from "../../volume/disk/atomic_replace.ts";
 import { DELETED_FOLDER } from "../../volume/layout.ts";
 import type { ScanSource } from "../segment/batch_scan.ts";
-import type { LoggedPiece, LoggedTail, WalReader, WalSource } from "./wal_reader.ts";
+import type { LoggedPiece, LoggedTail } from "./wal_files.ts";
+import type { WalReader, WalSource } from "./wal_reader.ts";
 
 export interface ReplaySource extends Omit<WalSource, "dataFolder"> {
   readonly walReader: WalReader;

@@ -94,24 +94,3 @@ formatTest("A damaged cluster.json that shows no other version is restored, with
     assert.equal(Deno.readTextFileSync(file), intact);
   }
 });
-
-for (
-  const [what, formatVersion, place] of [["of 0.2.0", 2, "."], ["that 0.3.0 has raised", 3, "."], [
-    "with a second data folder",
-    2,
-    "second",
-  ]] as const
-) {
-  formatTest(
-    `Every command refuses a volume ${what} if a WAL of 0.2.0 has records, and writes nothing`,
-    async (folder, file) => {
-      await replaceJson(realDisk, file, { formatVersion, clusterId: "a" });
-      await replaceJson(realDisk, `${folder}/__cluster/folders.json`, {
-        folders: [{ id: "b", path: `${folder}/second` }],
-      });
-      await Deno.mkdir(`${folder}/${place}/.wal@kaas/7`, { recursive: true });
-      await Deno.writeTextFile(`${folder}/${place}/.wal@kaas/7/c29a0449-1-0.wal`, "records");
-      await assertRefused(folder, /^kaas .*c29a0449-1-0.wal has records .* run kaas 0.3.0 .*\n$/);
-    },
-  );
-}

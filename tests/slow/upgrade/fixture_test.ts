@@ -2,35 +2,18 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { existsSync } from "node:fs";
-import { until } from "../../support/processes/broker_process.ts";
-import { isAvailable, succeeds } from "../../support/processes/programs.ts";
+import { globSync } from "node:fs";
+import { startBroker, until } from "../../support/processes/broker_process.ts";
+import { run } from "../../support/processes/command_line.ts";
 import { withFolder } from "../../support/volumes/temporary_folder.ts";
 import { FIXTURES, serveFixture } from "./fixture.ts";
 
-/** This folder's WAL has records, so 0.3.0 must serve it first. `0.2.0-stopped` is the same folder after a clean stop. */
-const CRASHED = "0.2.0.tar.gz";
-const COMMIT_OF_0_3_0 = "387aa5e5";
-
-async function followAdvice(folder: string): Promise<void> {
-  const dataFolder = `${folder}/data`;
-  await assert.rejects(serveFixture(dataFolder), /run kaas 0.3.0 until it is gone/);
-  execFileSync("sh", ["-ec", `git archive ${COMMIT_OF_0_3_0} deno.json deno.lock main.ts cli lib | tar -xC ${folder}`]);
-  await using old = await serveFixture(dataFolder, {}, [Deno.execPath(), "run", "-A", `${folder}/main.ts`, "broker"]);
-  await until(() => !existsSync(`${dataFolder}/.wal@kaas/0/c29a0449-1-0.wal`), "the WAL to be replayed", 60_000);
-  await old.broker.terminate();
-}
-
 for (const { name } of Deno.readDirSync(FIXTURES)) {
-  const ignore = name === CRASHED &&
-    !isAvailable("the Git history of 0.3.0", succeeds("git", "cat-file", "-e", COMMIT_OF_0_3_0));
   Deno.test(
     `The data folder ${name} is served, and written to`,
-    { ignore },
     () =>
       withFolder(async (folder) => {
         execFileSync("tar", ["-xzf", `${FIXTURES}/${name}`, "-C", folder]);
-        if (name === CRASHED) await followAdvice(folder);
         await using served = await serveFixture(`${folder}/data`);
         const { broker, secured, says, pay } = served;
         assert.equal(
@@ -56,3 +39,19 @@ for (const { name } of Deno.readDirSync(FIXTURES)) {
       }),
   );
 }
+
+Deno.test("Another broker replays the write-ahead log that a crash of 0.2.0 has left, and removes it", () =>
+  withFolder(async (folder) => {
+    execFileSync("tar", ["-xzf", "tests/golden/wal/0.2.0.tar.gz", "-C", folder]);
+    const dataFolder = `${folder}/data`;
+    await using cleanup = new AsyncDisposableStack();
+    const broker = await startBroker({ dataFolder, settings: { "node.id": "1", "log.retention.ms": "-1" } });
+    cleanup.defer(() => broker.stop());
+    await until(() => globSync(".wal@kaas/0/*.wal", { cwd: dataFolder }).length === 0, "the old files to go", 60_000);
+    const values = Array.from({ length: 40 }, (_, offset) => `${offset}\n`).join("");
+    for (let index = 0; index < 12; index++) {
+      const line = `consume t:${index} -b ${broker.bootstrap} --timeout 60`;
+      const { out, err } = await run(line.split(" "), { nextStopSignal: () => new Promise(() => {}) });
+      assert.equal(out, values, err);
+    }
+  }));

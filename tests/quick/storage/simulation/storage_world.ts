@@ -16,7 +16,7 @@ import { createResources, type StorageResources } from "../../../../lib/storage/
 import { PartitionLog } from "../../../../lib/storage/partition_log.ts";
 import type { StepObserver } from "../../../../lib/storage/takeover/handover_steps.ts";
 import type { Handover } from "../../../../lib/storage/takeover/takeover_input.ts";
-import type { EntriesNeeded } from "../../../../lib/storage/wal/wal_folder.ts";
+import type { EntriesNeeded } from "../../../../lib/storage/wal/wal_files.ts";
 import { WriteAheadLog } from "../../../../lib/storage/wal/write_ahead_log.ts";
 import { type Disk, DiskError, ignoreDiskError } from "../../../../lib/volume/disk/disk.ts";
 import type { SeededRandom } from "../../../support/simulation/seeded_random.ts";

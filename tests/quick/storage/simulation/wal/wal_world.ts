@@ -9,9 +9,8 @@ import { buildBatch } from "../../../../../lib/protocol/records/record.ts";
 import { CommitBarrier } from "../../../../../lib/storage/commit_barrier.ts";
 import { defaultLogConfig, type LogConfig } from "../../../../../lib/storage/log/log_config.ts";
 import { createResources } from "../../../../../lib/storage/log/resources.ts";
-import { PartitionLog } from "../../../../../lib/storage/partition_log.ts";
-import { walFolderOf } from "../../../../../lib/storage/wal/wal_files.ts";
-import type { EntriesNeeded } from "../../../../../lib/storage/wal/wal_folder.ts";
+import { PartitionLog, type TakeOverOptions } from "../../../../../lib/storage/partition_log.ts";
+import { type EntriesNeeded, walFolderOf } from "../../../../../lib/storage/wal/wal_files.ts";
 import { WAL_LIMITS, WalCounters, WriteAheadLog } from "../../../../../lib/storage/wal/write_ahead_log.ts";
 import { folderOf, replaceFile } from "../../../../../lib/volume/disk/atomic_replace.ts";
 import type { Disk, FileHandle, OpenHints, OpenMode } from "../../../../../lib/volume/disk/disk.ts";
@@ -35,6 +34,7 @@ export interface WalWorldOptions {
   /** Default: a sector. */
   readonly blockBytes?: number;
   readonly config?: Partial<LogConfig>;
+  readonly healing?: TakeOverOptions["healing"];
 }
 
 export function folderOfPartition(index: number): string {
@@ -53,7 +53,7 @@ export class WalWorld {
   /** Numbers sessions, leader epochs and values. */
   counter = 0;
 
-  private constructor(readonly options: WalWorldOptions) {
+  constructor(readonly options: WalWorldOptions) {
     this.random = new SeededRandom(options.seed ?? 0);
     this.disk = new SimulatedDisk({ random: this.random.fork(), clock: this.clock });
     this.all = Array.from({ length: options.partitions ?? 4 }, (_, index) => index);
@@ -179,6 +179,7 @@ export class WalNode {
         config: { ...defaultLogConfig, ...this.world.options.config },
         resources: this.resources,
         walAccess: { wal: this.wal, label: { topic: "t", topicId: "id", index } },
+        healing: this.world.options.healing,
         barrier: this.barrier,
       });
     }

@@ -10,12 +10,12 @@ import { type LegacyLossFile, logFileName, SNAPSHOT_NAME, stemOfFile } from "../
 import { copyInto, readAt } from "../../volume/disk/copy_file.ts";
 import type { ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { JsonFile } from "../../volume/disk/json_file.ts";
+import type { EarlierLoss } from "../repair/loss_report.ts";
+import { asidePath, keepSegment, type Leader } from "../repair/set_aside.ts";
 import type { Segment } from "../segment/segment.ts";
 import type { ProducerSnapshot } from "../side_files/producer_snapshot.ts";
 import { checkpointFile, readCheckpoint, type RecoveryCheckpoint } from "../side_files/recovery_checkpoint.ts";
 import { type Patch, patchedSize, patchedSource, readWalReplay, type ReplaySource } from "../wal/wal_replay.ts";
-import type { EarlierLoss } from "./loss_report.ts";
-import { asidePath, keepSegment, type Leader } from "./set_aside.ts";
 
 const request = z.object({ offsets: z.array(z.object({ firstOffset: z.int(), endOffset: z.int() })) });
 
