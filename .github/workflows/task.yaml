@@ -17,10 +17,10 @@ jobs:
       image: node:24-bookworm
       options: --privileged --init --tmpfs /dev/shm:exec,size=8g
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
         with: { fetch-depth: 0 }
       - run: git config --global --add safe.directory "$PWD"
-      - uses: actions/setup-go@v6
+      - uses: actions/setup-go@v7
         with: { go-version: stable, cache: false }
       - uses: mamba-org/setup-micromamba@v3
         with: { init-shell: none }
