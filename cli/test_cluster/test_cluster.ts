@@ -8,7 +8,7 @@ import type { Logger } from "../../lib/base/observability/logger.ts";
 import type { Broker } from "../../lib/broker/handlers/shared/served_broker.ts";
 import { createTopic } from "../../lib/broker/handlers/shared/topic_creation.ts";
 import type { BrokerInternals, Instruments } from "../../lib/broker/instruments.ts";
-import { replicasOf } from "../../lib/broker/partitions/assignment_view.ts";
+import { replicasOf } from "../../lib/broker/partitions/leadership/assignment_view.ts";
 import { type RunningBroker, startBroker } from "../../lib/broker/start_broker.ts";
 import type { Disk } from "../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";

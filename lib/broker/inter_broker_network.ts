@@ -10,7 +10,7 @@ import type { InterBrokerAddress } from "../network/client/transport.ts";
 import type { ClusterSecret } from "../security/authentication/cluster_secret.ts";
 import type { ListenerTls } from "../security/tls/listener_tls.ts";
 import type { Platform } from "../volume/platform.ts";
-import type { Cluster } from "./partitions/cluster_view.ts";
+import type { Cluster } from "./partitions/leadership/cluster_view.ts";
 
 /**
  * Returns a set of connections for each use. Responses on a connection keep their order, so requests that must not wait

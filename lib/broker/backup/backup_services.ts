@@ -14,8 +14,8 @@ import type { InterBrokerConnections } from "../../network/client/broker_connect
 import type { RemoteReader } from "../../storage/remote/remote_reader.ts";
 import type { FolderSpace } from "../../volume/isolation/folder_space.ts";
 import type { Platform } from "../../volume/platform.ts";
-import type { Cluster } from "../partitions/cluster_view.ts";
 import type { PartitionStorage } from "../partitions/create_storage.ts";
+import type { Cluster } from "../partitions/leadership/cluster_view.ts";
 import { type BackupScheduler, backupScheduler } from "./backup_scheduler.ts";
 import type { Backups } from "./backups.ts";
 import { Demotion } from "./demotion.ts";

@@ -34,7 +34,7 @@ import type { BrokerConfig } from "../../config/broker_config.ts";
 import type { InterBrokerConnections } from "../../network/client/broker_connections.ts";
 import { ignoreLost } from "../../storage/remote/object_store.ts";
 import type { Platform } from "../../volume/platform.ts";
-import type { Cluster } from "../partitions/cluster_view.ts";
+import type { Cluster } from "../partitions/leadership/cluster_view.ts";
 import type { Partition } from "../partitions/partition.ts";
 import type { PartitionChanges } from "../partitions/partition_changes.ts";
 import { checkedLines, lossProblems, type TopicVisibility } from "./backup_problems.ts";

@@ -17,8 +17,8 @@ import type { Connection } from "../../network/server/connection.ts";
 import type { CertificateWatch } from "../../security/tls/certificate_watch.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import { folderStatus } from "../metrics/folder_metrics.ts";
-import type { AssignmentView } from "../partitions/assignment_view.ts";
 import type { PartitionStorage } from "../partitions/create_storage.ts";
+import type { AssignmentView } from "../partitions/leadership/assignment_view.ts";
 import type { PartitionStatus } from "../partitions/partition_status.ts";
 
 /** A partition as `/partitions` shows it. */

@@ -4,8 +4,8 @@ import type { Logger } from "../../base/observability/logger.ts";
 import { type Metric, metricBuilders } from "../../base/observability/metric.ts";
 import { nodeIdOf } from "../../cluster/membership/broker_record.ts";
 import { brokerRows, brokerStates, reportBrokers, stateOfBroker } from "../../cluster/membership/cluster_report.ts";
-import type { AssignmentView } from "../partitions/assignment_view.ts";
-import type { Cluster } from "../partitions/cluster_view.ts";
+import type { AssignmentView } from "../partitions/leadership/assignment_view.ts";
+import type { Cluster } from "../partitions/leadership/cluster_view.ts";
 
 export class BrokerStates {
   #states = new Map<number, string>();

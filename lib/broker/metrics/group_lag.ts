@@ -12,7 +12,7 @@ import type { BrokerConfig } from "../../config/broker_config.ts";
 import { belongsTo } from "../../coordinator/groups/offsets.ts";
 import type { BrokerConnections } from "../../network/client/broker_connections.ts";
 import { describeLagRequest, describeLagResponse, MAX_LAG_POSITIONS } from "../../protocol/messages/describe_lag.ts";
-import type { Cluster } from "../partitions/cluster_view.ts";
+import type { Cluster } from "../partitions/leadership/cluster_view.ts";
 import type { GroupCoordinators } from "../shards/group_coordinators.ts";
 import { fetchShareStatuses, partitionsOfTopics } from "../shares/share_offsets.ts";
 import { SharePartitions, type ShareStatus } from "../shares/share_partitions.ts";

@@ -5,8 +5,8 @@ import { counter, gauge, Labels, type Metric, metricBuilders } from "../../base/
 import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import type { ClosedExtent } from "../../storage/unopened_log.ts";
-import { replicasOf } from "../partitions/assignment_view.ts";
-import type { Cluster } from "../partitions/cluster_view.ts";
+import { replicasOf } from "../partitions/leadership/assignment_view.ts";
+import type { Cluster } from "../partitions/leadership/cluster_view.ts";
 import type { Partition } from "../partitions/partition.ts";
 import { SHOWN_STATES } from "../partitions/partition_status.ts";
 import type { Partitions } from "../partitions/partitions.ts";

@@ -37,7 +37,7 @@ import type { Authorizer, Caller } from "../../security/authorization/authorizer
 import type { Journal } from "../../storage/journal/journal.ts";
 import { DiskError } from "../../volume/disk/disk.ts";
 import type { Platform } from "../../volume/platform.ts";
-import type { Cluster } from "../partitions/cluster_view.ts";
+import type { Cluster } from "../partitions/leadership/cluster_view.ts";
 import type { SchemaShard, SchemaShards } from "../shards/schema_shard.ts";
 import { KnownLookups } from "./known_lookups.ts";
 

@@ -19,7 +19,7 @@ import { CommitBarrier } from "../../storage/commit_barrier.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import { clusterPath } from "../../volume/layout.ts";
 import type { Platform } from "../../volume/platform.ts";
-import type { Cluster } from "../partitions/cluster_view.ts";
+import type { Cluster } from "../partitions/leadership/cluster_view.ts";
 import type { Partitions } from "../partitions/partitions.ts";
 import { GroupCoordinators } from "./group_coordinators.ts";
 import type { OwnedShardsOptions } from "./owned_shards.ts";

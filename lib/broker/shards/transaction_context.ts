@@ -4,7 +4,7 @@ import type { Clock } from "../../base/clock.ts";
 import type { Session } from "../../cluster/membership/session.ts";
 import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { BrokerConnections } from "../../network/client/broker_connections.ts";
-import type { Cluster } from "../partitions/cluster_view.ts";
+import type { Cluster } from "../partitions/leadership/cluster_view.ts";
 import type { Partitions } from "../partitions/partitions.ts";
 import type { GroupCoordinators } from "./group_coordinators.ts";
 import type { TransactionCoordinators } from "./transaction_coordinators.ts";

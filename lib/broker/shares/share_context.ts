@@ -9,7 +9,7 @@ import { BrokerConfig } from "../../config/broker_config.ts";
 import { BrokerConnections } from "../../network/client/broker_connections.ts";
 import { DiskError } from "../../volume/disk/disk.ts";
 import { BatchThread } from "../partitions/batch_thread.ts";
-import type { Cluster } from "../partitions/cluster_view.ts";
+import type { Cluster } from "../partitions/leadership/cluster_view.ts";
 import { Partitions } from "../partitions/partitions.ts";
 import { GroupCoordinators } from "../shards/group_coordinators.ts";
 

@@ -4,7 +4,7 @@ import type { Clock } from "../../base/clock.ts";
 import { type Component, inOrder, polling } from "../../base/lifecycle.ts";
 import type { EmbeddedController } from "../../cluster/controller/embedded_controller.ts";
 import type { Descriptors } from "../../volume/isolation/descriptors.ts";
-import type { ControlledShutdown } from "../partitions/controlled_shutdown.ts";
+import type { ControlledShutdown } from "../partitions/leadership/controlled_shutdown.ts";
 import type { OtherWorkers } from "./other_workers.ts";
 
 const DESCRIPTOR_POLL_MS = 500;

@@ -44,6 +44,7 @@ const layers: Record<string, readonly string[]> = {
   "lib/backup": ["settings", "repository snapshots", "increments", ".", "standby"],
   "lib/coordinator": [".", "groups transactions"],
   "lib/broker": ["partitions", "shards workers", "schemas shares", "metrics", "backup health", "handlers", "."],
+  "lib/broker/partitions": [".", "fetch folders maintenance wal", "leadership", "clients"],
   "lib/broker/backup": ["snapshots", "increments", "."],
   "lib/coordinator/groups": ["classic regex", "membership", "consumer share streams", "."],
   "lib/broker/handlers": [

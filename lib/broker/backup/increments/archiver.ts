@@ -28,7 +28,7 @@ import { incrementStepRequest, incrementStepResponse } from "../../../protocol/m
 import { isLost } from "../../../storage/remote/object_store.ts";
 import { Fence, FencedError } from "../../../volume/fence.ts";
 import type { Platform } from "../../../volume/platform.ts";
-import type { Cluster } from "../../partitions/cluster_view.ts";
+import type { Cluster } from "../../partitions/leadership/cluster_view.ts";
 import { ClusterCut } from "../snapshots/cluster_cut.ts";
 import { unavailable } from "../snapshots/failures.ts";
 import type { ClusterMetadata, IncrementOrder } from "../snapshots/snapshots.ts";

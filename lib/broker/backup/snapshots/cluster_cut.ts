@@ -12,7 +12,7 @@ import type { InterBrokerConnections } from "../../../network/client/broker_conn
 import { snapshotStepRequest, snapshotStepResponse } from "../../../protocol/messages/snapshots.ts";
 import type { CommitBarrier, CutWindow } from "../../../storage/commit_barrier.ts";
 import type { Journal } from "../../../storage/journal/journal.ts";
-import type { Cluster } from "../../partitions/cluster_view.ts";
+import type { Cluster } from "../../partitions/leadership/cluster_view.ts";
 import type { Coordinators } from "../../shards/create_coordinators.ts";
 import { CutPlanner } from "./cut_planner.ts";
 import { unavailable } from "./failures.ts";

@@ -24,7 +24,7 @@ import {
   restoreOffsetsResponse,
 } from "../../../protocol/messages/snapshots.ts";
 import { type ValueOf, ZERO_UUID } from "../../../protocol/schema.ts";
-import type { Cluster } from "../../partitions/cluster_view.ts";
+import type { Cluster } from "../../partitions/leadership/cluster_view.ts";
 import type { GroupCoordinators } from "../../shards/group_coordinators.ts";
 import type { TransactionCoordinators } from "../../shards/transaction_coordinators.ts";
 import { retryDuringFailover, unavailable } from "./failures.ts";

@@ -12,7 +12,7 @@ import type { BrokerConfig } from "../../../config/broker_config.ts";
 import { ignoreDiskError } from "../../../volume/disk/disk.ts";
 import { exists } from "../../../volume/disk/exists.ts";
 import type { Platform } from "../../../volume/platform.ts";
-import type { Cluster } from "../../partitions/cluster_view.ts";
+import type { Cluster } from "../../partitions/leadership/cluster_view.ts";
 import { refusalOfFailure } from "./failures.ts";
 import { Snapshots } from "./snapshots.ts";
 

@@ -34,7 +34,7 @@ import { snapshotStepRequest, snapshotStepResponse } from "../../../protocol/mes
 import type { Replacement } from "../../../volume/disk/atomic_replace.ts";
 import { ignoreDiskError } from "../../../volume/disk/disk.ts";
 import type { Platform } from "../../../volume/platform.ts";
-import type { Cluster } from "../../partitions/cluster_view.ts";
+import type { Cluster } from "../../partitions/leadership/cluster_view.ts";
 import { ClusterCut } from "./cluster_cut.ts";
 import { retryDuringFailover, unavailable } from "./failures.ts";
 import type { Progress } from "./jobs.ts";

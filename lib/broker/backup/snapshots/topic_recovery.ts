@@ -35,7 +35,7 @@ import type { FolderResources } from "../../../storage/log/resources.ts";
 import { withUnservedLog } from "../../../storage/unserved_log.ts";
 import { ignoreDiskError } from "../../../volume/disk/disk.ts";
 import type { Platform } from "../../../volume/platform.ts";
-import type { Cluster } from "../../partitions/cluster_view.ts";
+import type { Cluster } from "../../partitions/leadership/cluster_view.ts";
 import { type ActiveGroups, ActiveGroupsError } from "./active_groups.ts";
 import type { CoordinatorCalls } from "./coordinator_calls.ts";
 import type { Progress } from "./jobs.ts";

@@ -11,7 +11,7 @@ import {
   alterPartitionReassignmentsResponse,
 } from "../../../protocol/messages/alter_partition_reassignments.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
-import { reassignedTo, replicasOf } from "../../partitions/assignment_view.ts";
+import { reassignedTo, replicasOf } from "../../partitions/leadership/assignment_view.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import type { Broker } from "../shared/served_broker.ts";
 

@@ -6,7 +6,7 @@ import {
   listPartitionReassignmentsResponse,
 } from "../../../protocol/messages/list_partition_reassignments.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
-import { reassignedTo } from "../../partitions/assignment_view.ts";
+import { reassignedTo } from "../../partitions/leadership/assignment_view.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import type { Broker } from "../shared/served_broker.ts";
 

@@ -6,7 +6,7 @@
  * include bytes that are not readable yet. The caller reads again and may wait again.
  */
 import type { Clock } from "../../../base/clock.ts";
-import type { ActivationListener, FetchSession } from "../../partitions/fetch_session.ts";
+import type { ActivationListener, FetchSession } from "../../partitions/fetch/fetch_session.ts";
 import type { PartitionWatcher, ReadablePartition } from "../../partitions/readable_partition.ts";
 
 /** Why a wait ended. */

@@ -6,8 +6,8 @@
 import { ErrorCode } from "../../../base/errors.ts";
 import type { Topic } from "../../../cluster/topics/topic_registry.ts";
 import type { RequestContext } from "../../../network/server/handler.ts";
-import { replicasOf } from "../../partitions/assignment_view.ts";
-import type { BrokerAddress } from "../../partitions/cluster_view.ts";
+import { replicasOf } from "../../partitions/leadership/assignment_view.ts";
+import type { BrokerAddress } from "../../partitions/leadership/cluster_view.ts";
 import type { Broker } from "./served_broker.ts";
 
 /** Returns the listed brokers, with their addresses for the request's listener. */

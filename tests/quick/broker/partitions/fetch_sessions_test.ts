@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { runAsClient } from "../../../../lib/base/client.ts";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { MemoryPool } from "../../../../lib/base/memory_budget.ts";
-import { type FetchPartition, sessionKey } from "../../../../lib/broker/partitions/fetch_session.ts";
-import { FetchSessionCache } from "../../../../lib/broker/partitions/fetch_sessions.ts";
+import { type FetchPartition, sessionKey } from "../../../../lib/broker/partitions/fetch/fetch_session.ts";
+import { FetchSessionCache } from "../../../../lib/broker/partitions/fetch/fetch_sessions.ts";
 import type { PartitionWatcher, ReadablePartition } from "../../../../lib/broker/partitions/readable_partition.ts";
 
 function wanted(partition: number, fetchOffset = 0): FetchPartition {

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { findDamage } from "../../../../lib/admin/repair.ts";
 import { sleep, systemRandom } from "../../../../lib/base/clock.ts";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
-import { FolderMoves } from "../../../../lib/broker/partitions/folder_moves.ts";
+import { FolderMoves } from "../../../../lib/broker/partitions/folders/folder_moves.ts";
 import type { Partition } from "../../../../lib/broker/partitions/partition.ts";
 import { LOCATION } from "../../../../lib/cluster/topics/data_folders.ts";
 import { segmentStem } from "../../../../lib/partition_state.ts";

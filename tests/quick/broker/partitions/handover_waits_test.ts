@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import type { PartitionLeadership } from "../../../../lib/broker/partitions/assignment_view.ts";
-import { HandoverWaits } from "../../../../lib/broker/partitions/handover_waits.ts";
+import { HandoverWaits } from "../../../../lib/broker/partitions/clients/handover_waits.ts";
+import type { PartitionLeadership } from "../../../../lib/broker/partitions/leadership/assignment_view.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 
 const place = (nodeId: number, leaderEpoch: number, movesTo: number | null = null): PartitionLeadership => ({

@@ -3,7 +3,7 @@ import { systemRandom, yieldToEventLoop } from "../../../../lib/base/clock.ts";
 import type { LogFields, Logger } from "../../../../lib/base/observability/logger.ts";
 import type { Broker } from "../../../../lib/broker/handlers/shared/served_broker.ts";
 import { createTopic } from "../../../../lib/broker/handlers/shared/topic_creation.ts";
-import { LogMaintenance } from "../../../../lib/broker/partitions/log_maintenance.ts";
+import { LogMaintenance } from "../../../../lib/broker/partitions/maintenance/log_maintenance.ts";
 import type { BrokerSettingName } from "../../../../lib/config/settings.ts";
 import { segmentStem } from "../../../../lib/partition_state.ts";
 import { buildBatch } from "../../../../lib/protocol/records/record.ts";

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { PartitionLoad } from "../../../../lib/broker/partitions/partition_load.ts";
+import { PartitionLoad } from "../../../../lib/broker/partitions/leadership/partition_load.ts";
 import { readLoads, writeLoads } from "../../../../lib/cluster/membership/broker_load.ts";
 import { openStorage } from "../../../support/brokers/broker_storage.ts";
 import { addTopic } from "../../../support/brokers/cluster_state.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { nextTurn } from "../../../../lib/base/clock.ts";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
-import { RefreshPrompts } from "../../../../lib/broker/partitions/refresh_prompts.ts";
+import { RefreshPrompts } from "../../../../lib/broker/partitions/clients/refresh_prompts.ts";
 import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
 import { libraryOf } from "../../../../lib/network/server/client_library.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";

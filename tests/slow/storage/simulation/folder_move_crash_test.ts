@@ -7,7 +7,7 @@
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { silentLogger } from "../../../../lib/base/observability/logger.ts";
-import { MoveAbandoned, moveToFolder } from "../../../../lib/broker/partitions/folder_move.ts";
+import { MoveAbandoned, moveToFolder } from "../../../../lib/broker/partitions/folders/folder_move.ts";
 import { DataFolders, LOCATION } from "../../../../lib/cluster/topics/data_folders.ts";
 import { sizeInBytes } from "../../../../lib/protocol/records/batch.ts";
 import { buildBatch, recordsOf } from "../../../../lib/protocol/records/record.ts";

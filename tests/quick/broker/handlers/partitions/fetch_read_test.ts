@@ -7,7 +7,7 @@ import {
 } from "../../../../../lib/broker/handlers/partitions/fetch_read.ts";
 import type { Broker } from "../../../../../lib/broker/handlers/shared/served_broker.ts";
 import { createTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
-import type { FetchPartition } from "../../../../../lib/broker/partitions/fetch_session.ts";
+import type { FetchPartition } from "../../../../../lib/broker/partitions/fetch/fetch_session.ts";
 import { Compression } from "../../../../../lib/protocol/records/batch.ts";
 import { ZERO_UUID } from "../../../../../lib/protocol/schema.ts";
 import { appendRecords, withAdminBroker } from "../../../../support/brokers/admin_broker.ts";

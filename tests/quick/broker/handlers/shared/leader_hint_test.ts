@@ -7,8 +7,8 @@ import {
   notLeaderError,
 } from "../../../../../lib/broker/handlers/shared/leader_hint.ts";
 import type { Broker } from "../../../../../lib/broker/handlers/shared/served_broker.ts";
-import type { PartitionLeadership } from "../../../../../lib/broker/partitions/assignment_view.ts";
-import type { BrokerAddress } from "../../../../../lib/broker/partitions/cluster_view.ts";
+import type { PartitionLeadership } from "../../../../../lib/broker/partitions/leadership/assignment_view.ts";
+import type { BrokerAddress } from "../../../../../lib/broker/partitions/leadership/cluster_view.ts";
 import type { Partition } from "../../../../../lib/broker/partitions/partition.ts";
 import type { PartitionStateName } from "../../../../../lib/broker/partitions/partition_status.ts";
 import type { RequestContext } from "../../../../../lib/network/server/handler.ts";

@@ -9,7 +9,7 @@ import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import type { TopicPartition } from "../../../../../lib/base/topic_partition.ts";
 import { abortTransactionsHandler } from "../../../../../lib/broker/handlers/backup/topic_recovery.ts";
 import { createDefaultTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
-import type { Cluster } from "../../../../../lib/broker/partitions/cluster_view.ts";
+import type { Cluster } from "../../../../../lib/broker/partitions/leadership/cluster_view.ts";
 import {
   coordinatorKinds,
   groupParticipant,

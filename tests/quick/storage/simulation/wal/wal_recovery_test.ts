@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { sleep } from "../../../../../lib/base/clock.ts";
 import { silentLogger } from "../../../../../lib/base/observability/logger.ts";
-import { moveToFolder } from "../../../../../lib/broker/partitions/folder_move.ts";
+import { moveToFolder } from "../../../../../lib/broker/partitions/folders/folder_move.ts";
 import { DataFolders } from "../../../../../lib/cluster/topics/data_folders.ts";
 import { buildBatch } from "../../../../../lib/protocol/records/record.ts";
 import { withUnservedLog } from "../../../../../lib/storage/unserved_log.ts";

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import type { Clock } from "../../../../../lib/base/clock.ts";
-import { moveToFolder } from "../../../../../lib/broker/partitions/folder_move.ts";
+import { moveToFolder } from "../../../../../lib/broker/partitions/folders/folder_move.ts";
 import { segmentStem } from "../../../../../lib/partition_state.ts";
 import { buildEndTransactionMarker } from "../../../../../lib/protocol/records/control.ts";
 import { buildBatch } from "../../../../../lib/protocol/records/record.ts";

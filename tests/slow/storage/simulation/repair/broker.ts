@@ -18,11 +18,11 @@ import { TopicRecovery } from "../../../../../lib/broker/backup/snapshots/topic_
 import { createTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import { BrokerHealth, type MonitoredNode } from "../../../../../lib/broker/health/broker_health.ts";
 import { logConfigLookup } from "../../../../../lib/broker/partitions/create_storage.ts";
-import { LogMaintenance } from "../../../../../lib/broker/partitions/log_maintenance.ts";
-import { verifyLog } from "../../../../../lib/broker/partitions/log_verification.ts";
+import { LogMaintenance } from "../../../../../lib/broker/partitions/maintenance/log_maintenance.ts";
+import { verifyLog } from "../../../../../lib/broker/partitions/maintenance/log_verification.ts";
 import type { Partition } from "../../../../../lib/broker/partitions/partition.ts";
 import type { Arrival } from "../../../../../lib/broker/partitions/partition_moves.ts";
-import { WalSweeper, type WalSweeperOptions } from "../../../../../lib/broker/partitions/wal_sweeper.ts";
+import { WalSweeper, type WalSweeperOptions } from "../../../../../lib/broker/partitions/wal/wal_sweeper.ts";
 import { coordinatorKinds } from "../../../../../lib/cluster/membership/shard_layout.ts";
 import { FULL_SIZES } from "../../../../../lib/config/memory_plan.ts";
 import { ZERO_UUID } from "../../../../../lib/protocol/schema.ts";

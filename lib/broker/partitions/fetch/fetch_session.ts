@@ -4,8 +4,8 @@
  * A partition is *quiet* while its client has all its records and knows its offsets. A fetch neither reads a quiet
  * partition nor waits on it. The session watches the partition instead, and makes it *active* again at the next change.
  */
-import { currentClient } from "../../base/client.ts";
-import type { PartitionWatcher, ReadablePartition } from "./readable_partition.ts";
+import { currentClient } from "../../../base/client.ts";
+import type { PartitionWatcher, ReadablePartition } from "../readable_partition.ts";
 
 /** The fetch parameters for one partition. Offsets are record offsets. */
 export interface FetchPartition {

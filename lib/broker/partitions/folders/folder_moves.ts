@@ -2,21 +2,21 @@
  * Client-requested moves of partitions between data folders (KIP-113). The leader runs them in the background, one at a
  * time. A move of a partition that this broker does not lead stays queued until it does.
  */
-import { unlessHung } from "../../base/async/unless_hung.ts";
-import { limitReached } from "../../base/client.ts";
-import { type Clock, sleep } from "../../base/clock.ts";
-import { ErrorCode, KafkaError } from "../../base/errors.ts";
-import { errorText, type Logger } from "../../base/observability/logger.ts";
-import type { Session } from "../../cluster/membership/session.ts";
-import { type DataFolders, directoryBelow } from "../../cluster/topics/data_folders.ts";
-import type { BrokerConfig } from "../../config/broker_config.ts";
-import { isCordoned, isSameFolder } from "../../config/data_folder_settings.ts";
-import { partitionKey } from "../../partition_state.ts";
-import { type Disk, DiskError, ignoreDiskError } from "../../volume/disk/disk.ts";
-import type { FolderSpace } from "../../volume/isolation/folder_space.ts";
+import { unlessHung } from "../../../base/async/unless_hung.ts";
+import { limitReached } from "../../../base/client.ts";
+import { type Clock, sleep } from "../../../base/clock.ts";
+import { ErrorCode, KafkaError } from "../../../base/errors.ts";
+import { errorText, type Logger } from "../../../base/observability/logger.ts";
+import type { Session } from "../../../cluster/membership/session.ts";
+import { type DataFolders, directoryBelow } from "../../../cluster/topics/data_folders.ts";
+import type { BrokerConfig } from "../../../config/broker_config.ts";
+import { isCordoned, isSameFolder } from "../../../config/data_folder_settings.ts";
+import { partitionKey } from "../../../partition_state.ts";
+import { type Disk, DiskError, ignoreDiskError } from "../../../volume/disk/disk.ts";
+import type { FolderSpace } from "../../../volume/isolation/folder_space.ts";
+import type { Partition } from "../partition.ts";
+import type { Partitions } from "../partitions.ts";
 import { MoveAbandoned, moveToFolder } from "./folder_move.ts";
-import type { Partition } from "./partition.ts";
-import type { Partitions } from "./partitions.ts";
 
 export interface FolderMovesOptions {
   readonly disk: Disk;

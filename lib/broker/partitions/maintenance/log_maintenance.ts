@@ -12,7 +12,7 @@
  * - A failure is logged and retried in the next round. Other partitions are not affected.
  */
 
-import { Mutex } from "../../base/async/mutex.ts";
+import { Mutex } from "../../../base/async/mutex.ts";
 import {
   type Clock,
   finishesWithin,
@@ -21,21 +21,21 @@ import {
   sleep,
   whenSettled,
   yieldToEventLoop,
-} from "../../base/clock.ts";
-import { ErrorCode } from "../../base/errors.ts";
-import { errorText, type Logger } from "../../base/observability/logger.ts";
-import type { Session } from "../../cluster/membership/session.ts";
-import type { BrokerConfig } from "../../config/broker_config.ts";
-import type { CleaningOptions } from "../../storage/compaction/cleaner.ts";
-import type { CleaningExecutor } from "../../storage/compaction/cleaning_task.ts";
-import { DueTimes } from "../../storage/due_times.ts";
-import type { LogConfig } from "../../storage/log/log_config.ts";
-import { MIN_SURPLUS_BYTES } from "../../storage/log/log_surplus.ts";
-import type { PartitionLog } from "../../storage/partition_log.ts";
-import { DiskError, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
+} from "../../../base/clock.ts";
+import { ErrorCode } from "../../../base/errors.ts";
+import { errorText, type Logger } from "../../../base/observability/logger.ts";
+import type { Session } from "../../../cluster/membership/session.ts";
+import type { BrokerConfig } from "../../../config/broker_config.ts";
+import type { CleaningOptions } from "../../../storage/compaction/cleaner.ts";
+import type { CleaningExecutor } from "../../../storage/compaction/cleaning_task.ts";
+import { DueTimes } from "../../../storage/due_times.ts";
+import type { LogConfig } from "../../../storage/log/log_config.ts";
+import { MIN_SURPLUS_BYTES } from "../../../storage/log/log_surplus.ts";
+import type { PartitionLog } from "../../../storage/partition_log.ts";
+import { DiskError, type ReadOnlyDisk } from "../../../volume/disk/disk.ts";
+import type { Partition } from "../partition.ts";
+import type { Partitions } from "../partitions.ts";
 import { rotateRandomly, verifyLog } from "./log_verification.ts";
-import type { Partition } from "./partition.ts";
-import type { Partitions } from "./partitions.ts";
 
 export interface LogMaintenanceOptions {
   readonly disk: ReadOnlyDisk;

@@ -3,7 +3,7 @@
  * sequence from an unknown producer. But if a batch overtook one that the coordinator refused, the refused batch could
  * never be appended.
  */
-import { FairCache } from "../../base/client.ts";
+import { FairCache } from "../../../base/client.ts";
 import type { BatchOrigin } from "./awaited_retries.ts";
 
 /** Maximum number of (partition, producer) entries. */

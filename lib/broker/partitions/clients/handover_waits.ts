@@ -4,11 +4,11 @@
  * client that gets an error without that hint backs off and refreshes its metadata, which takes much longer than the
  * handover. A Produce request that also has records for a served partition does not wait.
  */
-import type { Clock } from "../../base/clock.ts";
-import type { Session } from "../../cluster/membership/session.ts";
-import { OFFSETS_TOPIC } from "../../cluster/topics/topic_name.ts";
-import type { Cluster } from "./cluster_view.ts";
-import type { Partitions } from "./partitions.ts";
+import type { Clock } from "../../../base/clock.ts";
+import type { Session } from "../../../cluster/membership/session.ts";
+import { OFFSETS_TOPIC } from "../../../cluster/topics/topic_name.ts";
+import type { Cluster } from "../leadership/cluster_view.ts";
+import type { Partitions } from "../partitions.ts";
 
 /** How long a request waits. */
 const TIMEOUT_MS = 300;

@@ -3,18 +3,18 @@
  * the lowest live node those of the nodes that are down. While nothing is left, the volume is not asked.
  */
 
-import { KeyedMutex } from "../../base/async/mutex.ts";
-import { onTicks, type Timer } from "../../base/clock.ts";
-import { errorText } from "../../base/observability/logger.ts";
-import type { LeaseWatch } from "../../cluster/lease/lease_watch.ts";
-import type { BrokerRecord } from "../../cluster/membership/broker_record.ts";
-import type { Membership } from "../../cluster/membership/membership.ts";
-import { isFormat2File } from "../../storage/migrations/format_2_wal.ts";
-import { allFilesOf, type EntriesNeeded, readWalFolder, walFolderOf } from "../../storage/wal/wal_files.ts";
-import { WalFolder } from "../../storage/wal/wal_folder.ts";
-import { FencedError } from "../../volume/fence.ts";
+import { KeyedMutex } from "../../../base/async/mutex.ts";
+import { onTicks, type Timer } from "../../../base/clock.ts";
+import { errorText } from "../../../base/observability/logger.ts";
+import type { LeaseWatch } from "../../../cluster/lease/lease_watch.ts";
+import type { BrokerRecord } from "../../../cluster/membership/broker_record.ts";
+import type { Membership } from "../../../cluster/membership/membership.ts";
+import { isFormat2File } from "../../../storage/migrations/format_2_wal.ts";
+import { allFilesOf, type EntriesNeeded, readWalFolder, walFolderOf } from "../../../storage/wal/wal_files.ts";
+import { WalFolder } from "../../../storage/wal/wal_folder.ts";
+import { FencedError } from "../../../volume/fence.ts";
+import type { WriteAheadLogs } from "../write_ahead_logs.ts";
 import { walNeeds, type WalNeedsOptions } from "./wal_needs.ts";
-import type { WriteAheadLogs } from "./write_ahead_logs.ts";
 
 const SWEEP_INTERVAL_MS = 10_000;
 /** A stopping broker replays the entries of deleted topics for this long. Thousands would outlast its shutdown. */

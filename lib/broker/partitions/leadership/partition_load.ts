@@ -1,10 +1,10 @@
 /** Measures and periodically publishes the throughput of this broker's partitions, for balancing by load. */
-import { type Clock, repeat, type Timer } from "../../base/clock.ts";
-import { readLoads, writeLoads } from "../../cluster/membership/broker_load.ts";
-import { partitionKey } from "../../partition_state.ts";
-import { type Disk, DiskError } from "../../volume/disk/disk.ts";
-import type { Partition } from "./partition.ts";
-import type { Partitions } from "./partitions.ts";
+import { type Clock, repeat, type Timer } from "../../../base/clock.ts";
+import { readLoads, writeLoads } from "../../../cluster/membership/broker_load.ts";
+import { partitionKey } from "../../../partition_state.ts";
+import { type Disk, DiskError } from "../../../volume/disk/disk.ts";
+import type { Partition } from "../partition.ts";
+import type { Partitions } from "../partitions.ts";
 
 /** Time between two measurements. */
 const MEASURE_INTERVAL_MS = 10_000;

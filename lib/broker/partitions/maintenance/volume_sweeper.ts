@@ -1,13 +1,13 @@
 /** Removes the files of deleted topics and abandoned temporary files, and repairs damaged topic files. */
 
-import { repeat, type Timer } from "../../base/clock.ts";
-import type { Component } from "../../base/lifecycle.ts";
-import { removeAbandonedTemporaries } from "../../cluster/membership/abandoned_temporaries.ts";
-import type { Topics } from "../../cluster/topics/topic_registry.ts";
-import type { FolderTopicStore } from "../../cluster/topics/topic_store.ts";
-import { ignoreDiskError } from "../../volume/disk/disk.ts";
-import { clusterFolderOf } from "../../volume/layout.ts";
-import type { Platform } from "../../volume/platform.ts";
+import { repeat, type Timer } from "../../../base/clock.ts";
+import type { Component } from "../../../base/lifecycle.ts";
+import { removeAbandonedTemporaries } from "../../../cluster/membership/abandoned_temporaries.ts";
+import type { Topics } from "../../../cluster/topics/topic_registry.ts";
+import type { FolderTopicStore } from "../../../cluster/topics/topic_store.ts";
+import { ignoreDiskError } from "../../../volume/disk/disk.ts";
+import { clusterFolderOf } from "../../../volume/layout.ts";
+import type { Platform } from "../../../volume/platform.ts";
 import { rotateRandomly } from "./log_verification.ts";
 
 const SWEEP_INTERVAL_MS = 300_000;

@@ -8,13 +8,13 @@
  * as a group's coordinator, and Java's transactions failed more often.
  */
 
-import { type Clock, until } from "../../base/clock.ts";
-import { ErrorCode } from "../../base/errors.ts";
-import { type Metric, metricsBy } from "../../base/observability/metric.ts";
-import type { Heartbeats } from "../../cluster/membership/heartbeats.ts";
-import type { BrokerConfig } from "../../config/broker_config.ts";
-import type { ClientLibrary } from "../../network/server/client_library.ts";
-import type { ConnectionState } from "../../network/server/handler.ts";
+import { type Clock, until } from "../../../base/clock.ts";
+import { ErrorCode } from "../../../base/errors.ts";
+import { type Metric, metricsBy } from "../../../base/observability/metric.ts";
+import type { Heartbeats } from "../../../cluster/membership/heartbeats.ts";
+import type { BrokerConfig } from "../../../config/broker_config.ts";
+import type { ClientLibrary } from "../../../network/server/client_library.ts";
+import type { ConnectionState } from "../../../network/server/handler.ts";
 
 /** The oldest version of each library that is known to gain; see `deno task bench client-failures`. */
 const PROMPTED = {

@@ -3,16 +3,16 @@
  * about other brokers comes from here.
  */
 
-import { type Clock, finishesWithin } from "../../base/clock.ts";
-import type { LeaseWatch, Observation } from "../../cluster/lease/lease_watch.ts";
-import type { BrokerRecord } from "../../cluster/membership/broker_record.ts";
-import type { ChosenLeader } from "../../cluster/membership/broker_report.ts";
-import { clusterReport, type ReportEntry } from "../../cluster/membership/cluster_report.ts";
-import type { ExternalAddress } from "../../cluster/membership/external_addresses.ts";
-import { Membership } from "../../cluster/membership/membership.ts";
-import { GROUP_SHARDS } from "../../cluster/membership/shard_layout.ts";
-import { retiredWorkers } from "../../cluster/membership/worker_ids.ts";
-import { OFFSETS_TOPIC } from "../../cluster/topics/topic_name.ts";
+import { type Clock, finishesWithin } from "../../../base/clock.ts";
+import type { LeaseWatch, Observation } from "../../../cluster/lease/lease_watch.ts";
+import type { BrokerRecord } from "../../../cluster/membership/broker_record.ts";
+import type { ChosenLeader } from "../../../cluster/membership/broker_report.ts";
+import { clusterReport, type ReportEntry } from "../../../cluster/membership/cluster_report.ts";
+import type { ExternalAddress } from "../../../cluster/membership/external_addresses.ts";
+import { Membership } from "../../../cluster/membership/membership.ts";
+import { GROUP_SHARDS } from "../../../cluster/membership/shard_layout.ts";
+import { retiredWorkers } from "../../../cluster/membership/worker_ids.ts";
+import { OFFSETS_TOPIC } from "../../../cluster/topics/topic_name.ts";
 import type { AssignmentView, PartitionLeadership } from "./assignment_view.ts";
 
 /** Maximum leader choices sent at once. They are part of the broker's record. */

@@ -12,9 +12,9 @@
  * Each directory is changed through its fence. Every leader fences the home directory before it reads the record. The
  * emptied directory stays until the topic is deleted, since its removal could not be fenced.
  */
-import { repairAdviceAt } from "../../base/advice.ts";
-import type { Clock } from "../../base/clock.ts";
-import type { DataFolders } from "../../cluster/topics/data_folders.ts";
+import { repairAdviceAt } from "../../../base/advice.ts";
+import type { Clock } from "../../../base/clock.ts";
+import type { DataFolders } from "../../../cluster/topics/data_folders.ts";
 import {
   LOSS_NAME,
   neededWals,
@@ -22,12 +22,12 @@ import {
   pendingWalPointers,
   segmentFileName,
   SIDE_FILES,
-} from "../../partition_state.ts";
-import { readPartitionFolder } from "../../storage/takeover/partition_folder.ts";
-import { WalReader } from "../../storage/wal/wal_reader.ts";
-import { readWalReplay } from "../../storage/wal/wal_replay.ts";
-import { type Disk, DiskError, type Entry, ignoreDiskError, ignoreNotFound } from "../../volume/disk/disk.ts";
-import { Fence, LEADER_ROLE } from "../../volume/fence.ts";
+} from "../../../partition_state.ts";
+import { readPartitionFolder } from "../../../storage/takeover/partition_folder.ts";
+import { WalReader } from "../../../storage/wal/wal_reader.ts";
+import { readWalReplay } from "../../../storage/wal/wal_replay.ts";
+import { type Disk, DiskError, type Entry, ignoreDiskError, ignoreNotFound } from "../../../volume/disk/disk.ts";
+import { Fence, LEADER_ROLE } from "../../../volume/fence.ts";
 
 export interface FolderMoveOptions {
   readonly disk: Disk;

@@ -1,15 +1,15 @@
 /** Moves the partitions and shards of a stopping broker to the others, while it still serves. */
 
-import { type Clock, finishesWithin, sleep } from "../../base/clock.ts";
-import type { Logger } from "../../base/observability/logger.ts";
-import { LEASE_POLL_MS, type LeaseWatch } from "../../cluster/lease/lease_watch.ts";
-import { brokerName, type BrokerRecord } from "../../cluster/membership/broker_record.ts";
-import type { Membership } from "../../cluster/membership/membership.ts";
-import { brokerIdOf } from "../../cluster/membership/worker_ids.ts";
-import { partitionKey } from "../../partition_state.ts";
-import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
+import { type Clock, finishesWithin, sleep } from "../../../base/clock.ts";
+import type { Logger } from "../../../base/observability/logger.ts";
+import { LEASE_POLL_MS, type LeaseWatch } from "../../../cluster/lease/lease_watch.ts";
+import { brokerName, type BrokerRecord } from "../../../cluster/membership/broker_record.ts";
+import type { Membership } from "../../../cluster/membership/membership.ts";
+import { brokerIdOf } from "../../../cluster/membership/worker_ids.ts";
+import { partitionKey } from "../../../partition_state.ts";
+import type { GuardedDisk } from "../../../volume/isolation/guarded_disk.ts";
+import type { WalSweeper } from "../wal/wal_sweeper.ts";
 import type { AssignmentView } from "./assignment_view.ts";
-import type { WalSweeper } from "./wal_sweeper.ts";
 
 /** A little more than the longest default heartbeat interval of a group's members, which is 5 s. */
 const HEARTBEAT_MS = 6000;

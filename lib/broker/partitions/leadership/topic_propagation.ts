@@ -1,13 +1,13 @@
 /** Reports topic changes made through this broker to the controller, and waits until the other brokers see them. */
-import { Backoff } from "../../base/async/retry.ts";
-import { type Clock, finishesWithin, type Timer, until } from "../../base/clock.ts";
-import { hasTopic } from "../../cluster/membership/assignment.ts";
-import { Heartbeats } from "../../cluster/membership/heartbeats.ts";
-import type { Membership } from "../../cluster/membership/membership.ts";
-import { hash } from "../../cluster/membership/shard_layout.ts";
-import type { TopicIdentity } from "../../cluster/topics/topic_files.ts";
-import { stateOf, Topics } from "../../cluster/topics/topic_registry.ts";
-import { ChangeTimeoutError } from "../../volume/state/change_lock.ts";
+import { Backoff } from "../../../base/async/retry.ts";
+import { type Clock, finishesWithin, type Timer, until } from "../../../base/clock.ts";
+import { hasTopic } from "../../../cluster/membership/assignment.ts";
+import { Heartbeats } from "../../../cluster/membership/heartbeats.ts";
+import type { Membership } from "../../../cluster/membership/membership.ts";
+import { hash } from "../../../cluster/membership/shard_layout.ts";
+import type { TopicIdentity } from "../../../cluster/topics/topic_files.ts";
+import { stateOf, Topics } from "../../../cluster/topics/topic_registry.ts";
+import { ChangeTimeoutError } from "../../../volume/state/change_lock.ts";
 import type { AssignmentView } from "./assignment_view.ts";
 
 /** Interval at which the progress of the other brokers is polled. */

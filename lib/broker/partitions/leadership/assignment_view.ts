@@ -5,11 +5,11 @@ import {
   type Assignment,
   avoidsBroker,
   type PartitionAssignment,
-} from "../../cluster/membership/assignment.ts";
-import { nodeIdOf } from "../../cluster/membership/broker_record.ts";
-import { indexOf, type PartitionIndex } from "../../cluster/membership/partition_index.ts";
-import { GROUP_SHARDS } from "../../cluster/membership/shard_layout.ts";
-import { OFFSETS_TOPIC } from "../../cluster/topics/topic_name.ts";
+} from "../../../cluster/membership/assignment.ts";
+import { nodeIdOf } from "../../../cluster/membership/broker_record.ts";
+import { indexOf, type PartitionIndex } from "../../../cluster/membership/partition_index.ts";
+import { GROUP_SHARDS } from "../../../cluster/membership/shard_layout.ts";
+import { OFFSETS_TOPIC } from "../../../cluster/topics/topic_name.ts";
 
 /** The leader of a partition. */
 export interface PartitionLeadership {

@@ -10,10 +10,10 @@
  *   recently used session is evicted if it has been idle for {@link EVICTION_MS}. Otherwise the client with the most
  *   sessions gives one up, or a larger session replaces the least recently used one of its own client.
  */
-import { currentClient, limitReached } from "../../base/client.ts";
-import { ErrorCode } from "../../base/errors.ts";
-import { memoryBudget } from "../../base/memory_budget.ts";
-import { MAX_TOPIC_NAME_LENGTH } from "../../cluster/topics/topic_name.ts";
+import { currentClient, limitReached } from "../../../base/client.ts";
+import { ErrorCode } from "../../../base/errors.ts";
+import { memoryBudget } from "../../../base/memory_budget.ts";
+import { MAX_TOPIC_NAME_LENGTH } from "../../../cluster/topics/topic_name.ts";
 import { type FetchPartition, FetchSession } from "./fetch_session.ts";
 
 const EVICTION_MS = 120_000;

@@ -1,16 +1,16 @@
 /** Finds damage in the sealed segments of a led partition before a consumer does. Opens only a damaged log. */
 
-import type { Random } from "../../base/clock.ts";
-import { intersection, rangeOf } from "../../base/offset_range.ts";
-import { CHECKPOINT_NAME, segmentFileName } from "../../partition_state.ts";
-import { type VerifiableSegment, verifySealed } from "../../storage/log/sealed_verification.ts";
-import { Fingerprint } from "../../storage/segment/fingerprint.ts";
-import { readCheckpoint } from "../../storage/side_files/recovery_checkpoint.ts";
-import { listedPartitionFolder } from "../../storage/takeover/partition_folder.ts";
-import { DiskError, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
-import { exists } from "../../volume/disk/exists.ts";
-import { mayLackRecords } from "./lost_records.ts";
-import type { Partition } from "./partition.ts";
+import type { Random } from "../../../base/clock.ts";
+import { intersection, rangeOf } from "../../../base/offset_range.ts";
+import { CHECKPOINT_NAME, segmentFileName } from "../../../partition_state.ts";
+import { type VerifiableSegment, verifySealed } from "../../../storage/log/sealed_verification.ts";
+import { Fingerprint } from "../../../storage/segment/fingerprint.ts";
+import { readCheckpoint } from "../../../storage/side_files/recovery_checkpoint.ts";
+import { listedPartitionFolder } from "../../../storage/takeover/partition_folder.ts";
+import { DiskError, type ReadOnlyDisk } from "../../../volume/disk/disk.ts";
+import { exists } from "../../../volume/disk/exists.ts";
+import { mayLackRecords } from "../lost_records.ts";
+import type { Partition } from "../partition.ts";
 
 export interface VerificationOptions {
   readonly disk: ReadOnlyDisk;

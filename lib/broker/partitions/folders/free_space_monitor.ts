@@ -1,13 +1,13 @@
 /** Watches the free space of a broker's data folders, and keeps their ballast. */
 
-import type { Component } from "../../base/lifecycle.ts";
-import type { LeaseWatch } from "../../cluster/lease/lease_watch.ts";
-import type { BrokerRecord } from "../../cluster/membership/broker_record.ts";
-import { brokerIdOf, workerOf } from "../../cluster/membership/worker_ids.ts";
-import type { DataFolders } from "../../cluster/topics/data_folders.ts";
-import type { FolderResources } from "../../storage/log/resources.ts";
-import type { FolderSpace } from "../../volume/isolation/folder_space.ts";
-import type { Partitions } from "./partitions.ts";
+import type { Component } from "../../../base/lifecycle.ts";
+import type { LeaseWatch } from "../../../cluster/lease/lease_watch.ts";
+import type { BrokerRecord } from "../../../cluster/membership/broker_record.ts";
+import { brokerIdOf, workerOf } from "../../../cluster/membership/worker_ids.ts";
+import type { DataFolders } from "../../../cluster/topics/data_folders.ts";
+import type { FolderResources } from "../../../storage/log/resources.ts";
+import type { FolderSpace } from "../../../volume/isolation/folder_space.ts";
+import type { Partitions } from "../partitions.ts";
 
 export interface FreeSpaceMonitorOptions {
   readonly nodeId: number;

@@ -1,16 +1,16 @@
 /** Decides which entries in leftover WAL files a partition still needs, and replays those that this broker can. */
 
-import { directoryBelow } from "../../cluster/topics/data_folders.ts";
-import type { TopicIdentity } from "../../cluster/topics/topic_files.ts";
-import type { FolderTopicStore } from "../../cluster/topics/topic_store.ts";
-import { neededWals, partitionStateOf, pendingWalPointers } from "../../partition_state.ts";
-import type { FolderResources } from "../../storage/log/resources.ts";
-import { withUnservedLog } from "../../storage/unserved_log.ts";
-import type { EntriesNeeded, LeftEntries } from "../../storage/wal/wal_files.ts";
-import { ignoreDiskError, ignoreGone, ignoreNotFound } from "../../volume/disk/disk.ts";
-import { DELETED_FOLDER } from "../../volume/layout.ts";
-import type { Platform } from "../../volume/platform.ts";
-import type { Partitions } from "./partitions.ts";
+import { directoryBelow } from "../../../cluster/topics/data_folders.ts";
+import type { TopicIdentity } from "../../../cluster/topics/topic_files.ts";
+import type { FolderTopicStore } from "../../../cluster/topics/topic_store.ts";
+import { neededWals, partitionStateOf, pendingWalPointers } from "../../../partition_state.ts";
+import type { FolderResources } from "../../../storage/log/resources.ts";
+import { withUnservedLog } from "../../../storage/unserved_log.ts";
+import type { EntriesNeeded, LeftEntries } from "../../../storage/wal/wal_files.ts";
+import { ignoreDiskError, ignoreGone, ignoreNotFound } from "../../../volume/disk/disk.ts";
+import { DELETED_FOLDER } from "../../../volume/layout.ts";
+import type { Platform } from "../../../volume/platform.ts";
+import type { Partitions } from "../partitions.ts";
 
 export interface WalNeedsOptions extends Platform {
   /** The home folder. */

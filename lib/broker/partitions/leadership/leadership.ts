@@ -7,9 +7,9 @@
  * is opened on first use.
  */
 
-import { Mutex } from "../../base/async/mutex.ts";
-import { type Clock, until } from "../../base/clock.ts";
-import { errorText, type Logger } from "../../base/observability/logger.ts";
+import { Mutex } from "../../../base/async/mutex.ts";
+import { type Clock, until } from "../../../base/clock.ts";
+import { errorText, type Logger } from "../../../base/observability/logger.ts";
 import {
   type Assignment,
   hasManualReplicas,
@@ -17,20 +17,20 @@ import {
   leadershipKey,
   type PartitionAssignment,
   type Vacancy,
-} from "../../cluster/membership/assignment.ts";
-import { isOfOtherTopic, type PartitionAtEpoch } from "../../cluster/membership/broker_record.ts";
-import type { Membership, MembershipListener } from "../../cluster/membership/membership.ts";
-import type { PartitionIndex } from "../../cluster/membership/partition_index.ts";
-import { PartitionMap } from "../../cluster/membership/partition_map.ts";
-import { GROUP_SHARDS, hash } from "../../cluster/membership/shard_layout.ts";
-import type { ManualLeaders } from "../../cluster/topics/topic_plan.ts";
-import { stateOf, type Topic, type TopicListener, type Topics } from "../../cluster/topics/topic_registry.ts";
-import { parsePartitionKey, partitionKey } from "../../partition_state.ts";
-import { DiskError } from "../../volume/disk/disk.ts";
+} from "../../../cluster/membership/assignment.ts";
+import { isOfOtherTopic, type PartitionAtEpoch } from "../../../cluster/membership/broker_record.ts";
+import type { Membership, MembershipListener } from "../../../cluster/membership/membership.ts";
+import type { PartitionIndex } from "../../../cluster/membership/partition_index.ts";
+import { PartitionMap } from "../../../cluster/membership/partition_map.ts";
+import { GROUP_SHARDS, hash } from "../../../cluster/membership/shard_layout.ts";
+import type { ManualLeaders } from "../../../cluster/topics/topic_plan.ts";
+import { stateOf, type Topic, type TopicListener, type Topics } from "../../../cluster/topics/topic_registry.ts";
+import { parsePartitionKey, partitionKey } from "../../../partition_state.ts";
+import { DiskError } from "../../../volume/disk/disk.ts";
+import type { Partition } from "../partition.ts";
+import type { Arrival } from "../partition_moves.ts";
+import type { Partitions } from "../partitions.ts";
 import type { AssignmentView } from "./assignment_view.ts";
-import type { Partition } from "./partition.ts";
-import type { Arrival } from "./partition_moves.ts";
-import type { Partitions } from "./partitions.ts";
 import type { TopicPropagation } from "./topic_propagation.ts";
 
 /** The number of incoming handovers that are pending here is reported to the controller in steps of this size. */
