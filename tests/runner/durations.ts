@@ -112,5 +112,5 @@ export const LONG_JOBS: Readonly<Record<string, number>> = {
   "tests/slow/cli/import_comparison_test.ts": 169,
   "tests/slow/limits/greedy_clients_test.ts": 1315,
   "tests/slow/limits/heavy_use_test.ts": 360,
-  "tests/slow/upgrade/earlier_versions_test.ts": 192,
+  "tests/slow/upgrade/rolling_upgrade_test.ts": 45,
 };

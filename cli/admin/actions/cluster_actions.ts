@@ -232,13 +232,9 @@ async function servedStates(client: ClusterClient): Promise<ReportedPartition[]>
   return (await Promise.all((await client.nodeIds()).map(ask))).flatMap((answer) => answer?.partitions ?? []);
 }
 
-/** Adds the states that brokers report. A broker of 0.3.0 also reports the partitions of others, as `follower`. */
+/** Adds the states that brokers report. */
 function withStates(rows: readonly PartitionRow[], told: readonly ReportedPartition[]): StatedRow[] {
-  const states = new Map<string, (typeof told)[number]>();
-  for (const one of told) {
-    const key = partitionKey(one);
-    if (one.state !== "follower") states.set(key, one);
-  }
+  const states = new Map(told.map((one) => [partitionKey(one), one]));
   return rows.map((row) => {
     const one = states.get(partitionKey(row));
     return { ...row, state: one?.state ?? null, since: one?.since ?? null, why: one?.why ?? null };

@@ -34,8 +34,8 @@ interface UndeleteReport {
   readonly topicId: string;
   readonly partitions: number;
   readonly retention: RetentionReport;
-  /** The groups whose offsets did not get the new name, because the caller may not commit them. Absent before 0.7.0. */
-  readonly leftGroupCount?: number;
+  /** The groups whose offsets did not get the new name, because the caller may not commit them. */
+  readonly leftGroupCount: number;
 }
 
 /** Returns the snapshots, oldest first. */

@@ -10,12 +10,10 @@
 
 import { repeat, sleep } from "../../base/clock.ts";
 import type { Logger } from "../../base/observability/logger.ts";
-import { folderOf } from "../../volume/disk/atomic_replace.ts";
 import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
-import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
-import { clusterFolderOf, clusterPath, entryPath } from "../../volume/layout.ts";
+import { clusterFolderOf, entryPath } from "../../volume/layout.ts";
 import {
   announcementPath,
   FORMAT_VERSION,
@@ -23,13 +21,10 @@ import {
   requireKnownFormat,
 } from "../../volume/state/format_version.ts";
 import { formatOf, type LeaseRecord, parseLease } from "../lease/lease.ts";
-import { LeaseMarks } from "../lease/lease_marks.ts";
 import { LeaseWatch } from "../lease/lease_watch.ts";
 import { brokersFolder } from "../membership/membership.ts";
 import { controllersFolder, type VolumeView } from "./create_controller.ts";
 
-/** Versions with an earlier format (0.1.0 and 0.2.0) check the format only when they start. */
-const FIRST_ANNOUNCED_FORMAT = 3;
 const RETRY_MS = 5000;
 
 type Volume = Pick<VolumeView, "disk" | "clock" | "dataFolder" | "durationMs">;
@@ -65,9 +60,6 @@ export async function raiseFormat(volume: Volume, format: number): Promise<void>
   await awaitOlderSessions(volume, watches, format);
 
   await createMarker(disk, announcementPath(dataFolder, format));
-  const leases = watches.flatMap((watch) => watch.observations());
-  const oldest = Math.min(present ?? format, ...leases.map(({ record }) => formatOf(record)));
-  if (oldest < FIRST_ANNOUNCED_FORMAT) await lockOutEarlyVersions(volume, folders);
   await disk.syncFolder(clusterFolder);
   await awaitOlderSessions(volume, watches, format);
 
@@ -116,15 +108,4 @@ async function awaitOlderSessions(
     }
     await sleep(clock, Math.min(...watches.map((watch) => watch.pollIntervalMs())));
   }
-}
-
-/** Durably keeps a paused process of 0.1.0 or 0.2.0, which reads no announcement, from acquiring a lease again. */
-async function lockOutEarlyVersions({ disk, dataFolder }: Volume, folders: readonly string[]): Promise<void> {
-  const leases = [clusterPath(dataFolder, "controller.lease")];
-  for (const folder of folders) {
-    const entries = await listIfExists(disk, folder);
-    leases.push(...entries.filter(({ name }) => name.endsWith(".json")).map(({ name }) => `${folder}/${name}`));
-  }
-  for (const lease of leases) await new LeaseMarks(disk, lease).claimLockOutEpoch();
-  for (const folder of new Set(leases.map(folderOf))) await disk.syncFolder(folder);
 }

@@ -13,10 +13,7 @@ import { createClaim } from "../../volume/disk/claim.ts";
 import { type Disk, type Entry, ignoreNotFound } from "../../volume/disk/disk.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
 
-/**
- * Versions 0.1.0 and 0.2.0 yield to a claim of this epoch, and cannot outbid it, since adding 1 does not change the
- * number. Later versions ignore the claim.
- */
+/** Volumes that were upgraded from format 1 or 2 may have a mark of this epoch. It is no claim, and must not count. */
 const LOCK_OUT_EPOCH = 2 ** 53;
 
 /** Returns the highest epoch that is claimed in a listing, by the name of the lease. */
@@ -44,11 +41,6 @@ export class LeaseMarks {
   /** Claims an epoch. Returns false if another candidate has. */
   claim(epoch: number): Promise<boolean> {
     return createClaim(this.disk, `${this.path}.${epoch}`);
-  }
-
-  /** Keeps versions 0.1.0 and 0.2.0 from acquiring the lease, permanently. */
-  async claimLockOutEpoch(): Promise<void> {
-    await createMarker(this.disk, `${this.path}.${LOCK_OUT_EPOCH}`);
   }
 
   /** Announces that the holder of `epoch` counts as dead, unless the next read shows a renewal. */

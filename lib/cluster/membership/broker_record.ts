@@ -26,7 +26,7 @@ const silenceSchema = z.object({
   clientsMs: z.number(),
   /** Whether a majority has ever reached this process. Its address may simply be wrong. */
   wasReached: z.boolean(),
-  /** The longest time that the broker has recently taken to look at its sockets. Absent before 0.5.0. */
+  /** The longest time that the broker has recently taken to look at its sockets. Stored records may lack it. */
   pollMs: z.number().optional(),
 });
 

@@ -23,9 +23,9 @@ const tokenSchema = z.object({
   expiresMs: z.number(),
   /** The latest expiry that a renewal can set. */
   maxMs: z.number(),
-  /** Keyed hashes of the lineages that the token depends on. kaas 0.6.0 drops them when it writes the file. */
+  /** Keyed hashes of the lineages that the token depends on. */
   lineages: z.array(z.string()).optional(),
-  /** The same of the passwords. They count for kaas 0.6.0, and if there are no `lineages`. */
+  /** Keyed hashes of the passwords, which tokens of kaas 0.6.0 have in place of `lineages`. Only read. */
   credentials: z.array(z.string()).optional(),
 });
 const fileSchema = z.looseObject({ version: z.literal(1), tokens: z.array(tokenSchema) });
@@ -110,11 +110,7 @@ export class TokenStore {
       limitReached("the bound on delegation tokens");
       return refuse(ErrorCode.POLICY_VIOLATION, "too many renewers");
     }
-    const token = {
-      ...given,
-      lineages: this.#hashesOf(given, "lineages"),
-      credentials: this.#hashesOf(given, "credentials"),
-    };
+    const token = { ...given, lineages: this.#hashesOf(given, "lineages") };
     return await this.alter(() => {
       for (const keptMs of [this.keptMs, 0]) {
         const isKept = ({ id, owner, expiresMs }: DelegationToken) =>

@@ -4,8 +4,7 @@
  * SCRAM-SHA-512 and `scramSha256` for SCRAM-SHA-256. Unknown keys are preserved. If the file is lost, there are no users.
  *
  * A credential has a *lineage*, which a new password keeps and a deletion ends. So a broker can tell the two apart even
- * if it has never seen the file without the user. The lineage is stored inside the credential: kaas 0.6.0 replaces that
- * as a whole, so each of its changes counts as a deletion.
+ * if it has never seen the file without the user.
  */
 
 import * as z from "zod";

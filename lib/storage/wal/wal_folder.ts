@@ -47,8 +47,8 @@ import {
 
 const WAL_ROLE = "wal";
 export const ASKED_AT_ONCE = 8;
-/** The number of empty manifests that are kept for brokers of 0.4.0, which do not read `emptied.json`. */
-const KEPT_MANIFESTS = 8;
+/** This many empty manifests are replaced by their ids in one write. */
+const MAX_EMPTY_MANIFESTS = 16;
 const KEPT_WAL_IDS = 10_000;
 
 /** A file of a new set. */
@@ -164,7 +164,7 @@ export class WalFolder implements AsyncDisposable {
           await this.#changing.run(() => this.#replace(set, []));
         }
       }
-      if (listing.unread.size >= 2 * KEPT_MANIFESTS) await this.#removeOldManifests(listing.unread);
+      if (listing.unread.size >= MAX_EMPTY_MANIFESTS) await this.#removeOldManifests(listing.unread);
       const hasFormat2 = listing.names.some(isFormat2File) &&
         await sweepFormat2Files(this.fence, areNeeded, (walId) => this.#isPointedTo(walId));
       return staying.size > 0 || hasFormat2;
@@ -233,7 +233,7 @@ export class WalFolder implements AsyncDisposable {
     const { fence, fence: { disk, folder } } = this;
     const read = await Array.fromAsync(names, (name) => manifestFile(disk, folder, name).read());
     const emptied = read.flatMap(({ value }) => value?.files.length === 0 ? value : []);
-    const old = emptied.sort((a, b) => a.brokerEpoch - b.brokerEpoch).slice(0, -KEPT_MANIFESTS);
+    const old = emptied.sort((a, b) => a.brokerEpoch - b.brokerEpoch);
     const ids = old.map(({ folderId }) => folderId).filter((id) => id !== this.own?.folderId);
     const walIds = [...await readEmptied(disk, folder), ...ids].slice(-KEPT_WAL_IDS);
     await emptiedFile(disk, folder).write(fence, { walIds });

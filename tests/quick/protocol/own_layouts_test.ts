@@ -1,6 +1,6 @@
 /**
- * Holds kaas's own APIs, and its own tagged fields in Kafka's APIs, against their released layouts. Brokers and commands
- * of different versions talk to each other, and do not negotiate the versions of the calls between brokers.
+ * Holds kaas's own APIs, and its own tagged fields in Kafka's APIs, against the layouts of the previous release. Its
+ * brokers run beside this version's during an upgrade, and the calls between brokers negotiate no version.
  */
 
 import assert from "node:assert/strict";

@@ -59,7 +59,7 @@ export async function planUndeletion(client: ClusterClient, params: Undeletion):
     effects: [`${topic} comes back with its records, its settings and its groups' offsets.`, LIFTED_RETENTION],
     async run(progress) {
       const result = await undeleteTopic(client, order, progress);
-      const left = counted(result.leftGroupCount ?? 0, "group");
+      const left = counted(result.leftGroupCount, "group");
       return {
         result,
         lines: [`topic ${newName} is back with ${counted(result.partitions, "partition")}`, ...retentionLines(result)],

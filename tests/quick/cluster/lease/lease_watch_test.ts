@@ -107,7 +107,8 @@ Deno.test("A released lease is not read again until a successor has claimed an e
   const world = await World.make();
   const marks = new LeaseMarks(world.disk, "/data/brokers/a.json");
   await marks.claim(1);
-  await marks.claimLockOutEpoch();
+  // An upgraded volume may have this mark, which is no claim.
+  await marks.claim(2 ** 53);
   await world.renew("a", 1, { released: true });
   await world.watch.observe();
   world.paths.length = 0;

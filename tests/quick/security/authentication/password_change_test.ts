@@ -5,7 +5,7 @@ import { Buffer } from "node:buffer";
 import { systemClock } from "../../../../lib/base/clock.ts";
 import { type CredentialChange, UserStore } from "../../../../lib/security/authentication/user_store.ts";
 import type { SaslCredentials } from "../../../../lib/security/sasl/client.ts";
-import { credentialOf, saltPassword, type ScramMechanism } from "../../../../lib/security/sasl/scram.ts";
+import { credentialOf, hmac, saltPassword, type ScramMechanism } from "../../../../lib/security/sasl/scram.ts";
 import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
 import { stateOptions } from "../../../support/brokers/cluster_state.ts";
 import { WireBroker } from "../../../support/brokers/wire_broker.ts";
@@ -45,8 +45,8 @@ async function startWorld() {
       assert.equal(await new UserStore(state).alter(() => changes), null);
       await authentication.users.reload();
     },
-    /** Sets alice's password like kaas 0.6.0, which replaces the credential and keeps the user's other keys. */
-    async writeAsEarlierVersion(password: string) {
+    /** Stores a password for alice without a lineage, as the files of kaas 0.6.0 have it. */
+    async writeWithoutLineage(password: string) {
       const path = `${wire.folder}/__cluster/credentials.json`;
       const { version, users } = JSON.parse(await Deno.readTextFile(path));
       users[0].scram = (await change("alice", password)).credential;
@@ -63,8 +63,8 @@ async function startWorld() {
     },
     async newToken() {
       using alice = await LooseClient.connect(port, "alice", PASSWORD);
-      const { tokenId, hmac } = await alice.call("CreateDelegationToken", {});
-      return { ...scram(tokenId, Buffer.from(hmac).toString("base64")), isDelegationToken: true };
+      const { tokenId, hmac: secret } = await alice.call("CreateDelegationToken", {});
+      return { ...scram(tokenId, Buffer.from(secret).toString("base64")), isDelegationToken: true };
     },
     [Symbol.asyncDispose]: () => cleanup.disposeAsync(),
   };
@@ -120,13 +120,26 @@ Deno.test("A connection of a user in sasl.users outlasts a stored password, but 
   await app.closedByBroker();
 });
 
-Deno.test("A change by an earlier version ends connections, and a later password for its user does not", async () => {
+Deno.test("A credential without a lineage ends connections, and a later password for its user does not", async () => {
   await using world = await startWorld();
   const before = await world.logIn();
-  await world.writeAsEarlierVersion("second");
+  await world.writeWithoutLineage("second");
   await before.closedByBroker();
   const after = await world.logIn(scram("alice", "second"));
   await world.write(await change("alice", "third"));
   await world.rechecked();
   assert.ok(await isServed(after));
+});
+
+Deno.test("A stored token that has password hashes in place of lineages ends when its user is deleted", async () => {
+  await using world = await startWorld();
+  const strong = await change("alice", PASSWORD);
+  await world.write(strong);
+  const token = await world.newToken();
+  const tokens = world.wire.broker.authentication.tokens!;
+  const credentials = [hmac(WEAK, "key", strong.credential!.storedKey).toString("base64", 0, 12)];
+  await tokens.alter(() => tokens.all().map((one) => ({ ...one, lineages: undefined, credentials })));
+  assert.ok(await getsIn(world.connect(), token));
+  await world.write(await change("alice", null), await change("alice", null, WEAK));
+  assert.ok(!await getsIn(world.connect(), token));
 });

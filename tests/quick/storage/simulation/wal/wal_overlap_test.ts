@@ -139,7 +139,7 @@ Deno.test("A record behind several windows waits for a free lane, and then only 
   await Promise.all(writes);
 });
 
-Deno.test("On a slow volume, batches of any size get into entries that version 0.6.0 can read, or into their segment", () =>
+Deno.test("On a slow volume, batches of any size get into entries that the previous release can read, or into their segment", () =>
   forEachSeed(10, async (seed) => {
     const { world, leader } = await WalWorld.create({ partitions: 2, seed, setBytes: 1e8 });
     await leader.slowDown(3);

@@ -1,0 +1,99 @@
+/** Real brokers of earlier releases, taken from this repository's history, beside this version. */
+
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { FORMAT_VERSION, PREVIOUS_FORMAT } from "../../../lib/volume/state/format_version.ts";
+import { Cluster, longSessions } from "../../support/brokers/cluster_load.ts";
+import { KeyedLoad } from "../../support/brokers/keyed_load.ts";
+import { type BrokerProcess, startBroker, until } from "../../support/processes/broker_process.ts";
+import { isAvailable, succeeds } from "../../support/processes/programs.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
+
+const PREVIOUS_RELEASE = "3ea371cd";
+const RELEASE_OF_FORMAT_2 = "7fda2066";
+/** Enough partitions for each of three brokers to use its WAL. */
+const PARTITIONS = 60;
+
+function lacks(commit: string): boolean {
+  return !isAvailable(`the commit ${commit}`, succeeds("git", "cat-file", "-e", commit));
+}
+
+function formatOf(dataFolder: string): number {
+  return JSON.parse(Deno.readTextFileSync(`${dataFolder}/__cluster/cluster.json`)).formatVersion;
+}
+
+/** Unpacks a commit into `folder`, and returns the command that runs it. */
+function unpack(commit: string, folder: string): string[] {
+  execFileSync("sh", ["-ec", `git archive ${commit} deno.json deno.lock main.ts cli lib | tar -xC ${folder}`]);
+  return [Deno.execPath(), "run", "-A", `${folder}/main.ts`];
+}
+
+Deno.test(
+  "A broker refuses to join one of an older data format, and says why",
+  { ignore: lacks(RELEASE_OF_FORMAT_2) },
+  async () => {
+    await using cleanup = new AsyncDisposableStack();
+    const folder = cleanup.use(temporaryFolder()).path;
+    const dataFolder = `${folder}/data`;
+    const start = async (nodeId: number, command?: string[]) =>
+      cleanup.adopt(
+        await startBroker({ dataFolder, settings: { "node.id": `${nodeId}` }, command }),
+        (one) => one.stop(),
+      );
+    const old = await start(0, [...unpack(RELEASE_OF_FORMAT_2, folder), "broker"]);
+    await assert.rejects(start(1), /runs an earlier version of kaas; stop all brokers/);
+    assert.ok(formatOf(dataFolder) < PREVIOUS_FORMAT);
+    await old.terminate();
+    await start(1);
+    assert.equal(formatOf(dataFolder), FORMAT_VERSION);
+  },
+);
+
+Deno.test(
+  "The previous release is upgraded under load, one broker at a time, and each version recovers the other's crash",
+  { ignore: lacks(PREVIOUS_RELEASE) },
+  async () => {
+    await using cleanup = new AsyncDisposableStack();
+    const folder = cleanup.use(temporaryFolder()).path;
+    const oldBroker = [...unpack(PREVIOUS_RELEASE, folder), "broker"];
+    const cluster = new Cluster<BrokerProcess>();
+    const { brokers } = cluster;
+    const start = async (nodeId: number, command?: string[]) => {
+      const settings = { "node.id": `${nodeId}`, ...longSessions };
+      const broker = await startBroker({
+        dataFolder: `${folder}/data`,
+        port: brokers[nodeId]?.port,
+        settings,
+        command,
+      });
+      brokers[nodeId] = cleanup.adopt(broker, () => broker.stop());
+    };
+    for (const nodeId of [0, 1, 2]) await start(nodeId, oldBroker);
+    await cluster.createTopic("orders", PARTITIONS);
+    const load = new KeyedLoad(cluster, "orders", PARTITIONS);
+    const settle = () => cluster.spread("orders", brokers).then(() => load.progress());
+    await settle();
+
+    for (const nodeId of [1, 0]) {
+      assert.equal(await brokers[nodeId].terminate(), 0);
+      await load.progress();
+      await start(nodeId);
+      await settle();
+    }
+    await brokers[0].kill();
+    await load.progress();
+    await brokers[0].restart();
+    await settle();
+    assert.equal(formatOf(`${folder}/data`), PREVIOUS_FORMAT);
+    await brokers[2].kill();
+    await load.progress();
+    await start(2);
+    await settle();
+    const isUpgraded = () => brokers.every((broker) => /the data format is upgraded/.test(broker.logs()));
+    await until(isUpgraded, "the format to be raised", 60_000);
+    await assert.rejects(start(3, oldBroker), /unknown data format/);
+    await brokers[1].kill();
+    await load.progress();
+    await load.verify();
+  },
+);
