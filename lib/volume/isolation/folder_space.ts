@@ -103,6 +103,8 @@ export class FolderSpace {
    * successor has room to replay the write-ahead log.
    */
   #replayBytes = 0;
+  /** With more logged bytes than this, the ballast grows at once, since a burst could outrun the periodic check. */
+  #growAtBytes = Infinity;
   #fillAtMs = -Infinity;
   readonly #fillBackoff = new Backoff({ minMs: CHECK_INTERVAL_MS, maxMs: MAX_FILL_PAUSE_MS });
   #timer: Timer | null = null;
@@ -133,14 +135,13 @@ export class FolderSpace {
   async start(writer: FolderWriter): Promise<void> {
     const { disk, clock, folder } = this.options;
     const ballast = Ballast.of(disk, folder, writer.nodeId);
-    const resizeBallast = () => this.#ballastMutex.run(() => this.#resizeBallast(ballast)).catch(ignoreDiskError);
     this.#writer = writer;
     let checks = 0;
     const isDue = () => ++checks % IDLE_CHECKS === 0 || this.#admittedBytes > 0 || this.refusal !== null;
-    this.#timer = onTicks(clock, CHECK_INTERVAL_MS, () => isDue() && this.#measure().then(resizeBallast));
+    this.#timer = onTicks(clock, CHECK_INTERVAL_MS, () => isDue() && this.#measure().then(() => this.#resizeBallast()));
     const first = this.#measure().then(async () => {
       const wasFull = await ballast.size().catch(ignoreDiskError) === 0;
-      const resizing = resizeBallast();
+      const resizing = this.#resizeBallast();
       await Ballast.removeRetired(disk, folder, writer.isRetired).catch(ignoreDiskError);
       if (wasFull) await resizing;
     });
@@ -165,6 +166,9 @@ export class FolderSpace {
     }
     if (this.#admittedBytes > this.#headroomBytes * REMEASURE_FRACTION) void this.#measure();
     this.#admittedBytes += bytes;
+    if (this.#writer && this.#writer.loggedBytes() > this.#growAtBytes && this.#ballastMutex.isIdle) {
+      void this.#resizeBallast();
+    }
     return null;
   }
 
@@ -198,7 +202,12 @@ export class FolderSpace {
   }
 
   /** Resizes the ballast to its configured size, if there is room. */
-  async #resizeBallast(ballast: Ballast): Promise<void> {
+  #resizeBallast(): Promise<void> {
+    const ballast = Ballast.of(this.options.disk, this.folder, this.#writer!.nodeId);
+    return this.#ballastMutex.run(() => this.#resize(ballast)).catch(ignoreDiskError);
+  }
+
+  async #resize(ballast: Ballast): Promise<void> {
     const { clock, config } = this.options;
     const { signal } = this.#stopping;
     if (signal.aborted) return;
@@ -210,6 +219,7 @@ export class FolderSpace {
     this.#replayBytes = this.#isExhausted ? 0 : Math.max(this.#replayBytes, loggedBytes);
     const ofWorker = Math.floor(ofBroker / config.workers);
     const wanted = ofWorker + this.#replayBytes;
+    this.#growAtBytes = this.#replayBytes + (ofWorker > 0 ? ofWorker / 4 : Infinity);
     // Do not resize for a small difference: `wanted` depends on the volume's size, which varies on some file systems.
     // The tolerance excludes `#replayBytes`, so the ballast always holds enough for replaying the write-ahead log.
     const isRight = !this.#isExhausted && Math.abs((size ?? 0) - wanted) <= ofWorker / 8;
@@ -219,6 +229,7 @@ export class FolderSpace {
     const spareBytes = this.#isExhausted ? Math.max(MIN_SPARE_BYTES, Math.floor(wanted * RESUME_MARGIN)) : 0;
     await ballast.fill(wanted, spareBytes, signal);
     if (this.#releasing !== null || signal.aborted) return;
+    this.#fillAtMs = -Infinity;
     this.#fillBackoff.reset();
     this.#isExhausted = false;
     this.#publish();
@@ -258,10 +269,9 @@ export class FolderSpace {
   async #isStillShort(): Promise<boolean> {
     await this.#measure();
     if (this.#isExhausted) {
-      const ballast = Ballast.of(this.options.disk, this.folder, this.#writer!.nodeId);
       this.#fillAtMs = -Infinity;
       this.#fillBackoff.reset();
-      await this.#ballastMutex.run(() => this.#resizeBallast(ballast)).catch(ignoreDiskError);
+      await this.#resizeBallast();
     }
     return this.isShort && !this.#stopping.signal.aborted;
   }

@@ -189,6 +189,12 @@ Deno.test("The ballast grows by the size of the WAL, even far beyond log.dir.bal
     await pass(10_000);
     assert.equal((await volume.stat(`/data/.ballast@${idleWriter.nodeId}`)).size, 1000 + loggedBytes);
   }
+  // In a burst, the ballast does not wait for the next check.
+  for (loggedBytes of [200_000, 300_000]) {
+    space.admit(100);
+    await pass(10);
+    assert.equal((await volume.stat(`/data/.ballast@${idleWriter.nodeId}`)).size, 1000 + loggedBytes);
+  }
   await space.stop();
 });
 

@@ -102,7 +102,9 @@ function simulation(name: string, options: WorldOptions, run: (world: World) => 
 
 for (const hidesCapacity of [false, true]) {
   const name = hidesCapacity ? "A quota that free space does not show" : "A full volume";
-  simulation(`${name} stops producers only, through a restart, until records are deleted`, {}, async (world) => {
+  // The ballast grows after a commit, so it must hold one, which is 90 KB here.
+  const options = { settings: { "log.dir.ballast.bytes": 128 * 1024 } };
+  simulation(`${name} stops producers only, through a restart, until records are deleted`, options, async (world) => {
     await world.create("large", 3);
     const epochs = world.epochs();
     world.disk.capacityBytes = 2 * 1024 * 1024;
