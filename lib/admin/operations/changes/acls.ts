@@ -76,7 +76,8 @@ function neverMatches({ principal, host, type, name, patternType }: Acl): string
   if (name.includes(WILDCARD)) {
     return "* is a wildcard only on its own; to match names by prefix, give the prefix without it, as a prefix pattern (--prefix)";
   }
-  if (type === "topic" && !/^[\w.-]+$/.test(name)) return `no topic can have the name ${JSON.stringify(name)}`;
+  // ACLs of topics also cover the registry's subjects, such as `shop/money.proto` and `:.old:orders`.
+  if (type === "topic" && /[\s,;"']/.test(name)) return `no topic can have the name ${JSON.stringify(name)}`;
   return nameProblem("name", name);
 }
 
