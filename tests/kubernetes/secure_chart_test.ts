@@ -75,5 +75,5 @@ Deno.test("secure=true adds TLS, an administrator and ACLs, and removes the char
     "",
   );
   assert.match((await as("alice", "topics list")).out, /greetings/);
-  assert.match((await as("alice", "topics create other")).err, /authoriz/i);
+  assert.match((await as("alice", "topics create other")).err, /needs the permission Create/);
 });

@@ -13,6 +13,7 @@ import { gunzipSync } from "node:zlib";
 import * as z from "zod";
 import { parseExactJson } from "../../base/int64.ts";
 import { intersection, type OffsetRange } from "../../base/offset_range.ts";
+import { offsetsText } from "../../base/offset_range.ts";
 import { backedUpOffsetsSchema } from "../../cluster/topics/backed_up_offsets.ts";
 import { type TopicDefinition, topicDefinition } from "../../cluster/topics/deleted_topics.ts";
 import { topicNameProblem } from "../../cluster/topics/topic_name.ts";
@@ -65,7 +66,7 @@ const CAUSES: Record<Gap["cause"], string> = {
 export function gapText({ topic, partition, firstOffset, endOffset, cause }: Gap): string {
   const offsets = endOffset === null
     ? `any records from offset ${firstOffset} on`
-    : `offsets ${firstOffset} to ${endOffset - 1}`;
+    : offsetsText([{ firstOffset, endOffset }]);
   return `${topic}/${partition} lacks ${offsets}: ${CAUSES[cause]}`;
 }
 

@@ -68,7 +68,7 @@ Deno.test("After the restore Job, a cluster is still secured, and the printed lo
   // A later start without --secure.
   await root.serve(broker, async () => {
     assert.equal(await root.run(`kaas consume t ${asAlice}`), "paid\n");
-    await assert.rejects(root.run(`kaas admin topics delete t --yes ${asAlice}`), /authorization failed/);
+    await assert.rejects(root.run(`kaas admin topics delete t --yes ${asAlice}`), /needs the permission Delete/);
   });
 });
 

@@ -74,7 +74,7 @@ async function messages(tab: Tab, broker: Served) {
   await tab.button("Load more").click();
   await tab.sees("100 messages");
   await tab.submit({ Match: "Expression", Filter: 'value.id < 120 && value.customer.city == "Gouda"' });
-  await tab.sees(/40 messages, [\d,]+ searched. There are no more/);
+  await tab.sees(/40 messages, [\d,]+ searched(. There are no more|[^]*until an open transaction ends)/);
   await tab.page.reload();
   await tab.sees("40 messages");
   await tab.inspect("messages");

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { type KafkaTool, runTool, tool } from "../../support/clients/kafka_tools.ts";
 import { clientCommand } from "../../support/clients/toolchain.ts";
+import { tryAdmin } from "../../support/processes/admin.ts";
 import {
   brokerIsKaas,
   type BrokerProcess,
@@ -278,7 +279,10 @@ test("kafka-dump-log reads a segment, whose batches are as Kafka writes them", a
   using copies = temporaryFolder();
   // The tool takes the base offset from the name, which in Kafka is nothing else.
   const file = `${copies.path}/${segments.at(-1)!.split("-")[1]}`;
-  await Deno.copyFile(`${folder}/${segments.at(-1)}`, file);
+  const segment = `${folder}/${segments.at(-1)}`;
+  const dump = () => tryAdmin(`dump-segment ${segment}`);
+  await until(async () => (await dump()).out.includes("offsets 2–2"), "the write-back", 90_000);
+  await Deno.copyFile(segment, file);
   const printed = await tool("kafka-dump-log", ["--files", file, "--print-data-log", "--deep-iteration"]);
   assert.match(printed, /baseOffset: 0 lastOffset: 1 count: 2 .*compresscodec: gzip .*isvalid: true/);
   assert.match(printed, /baseOffset: 2 lastOffset: 2 count: 1 .*compresscodec: none .*isvalid: true/);

@@ -47,7 +47,7 @@ Deno.test("produce writes nothing of a file with a fault, and names its line", a
     assert.match(err, /input, line 3: .*\(0 records acknowledged\)/);
     assert.equal(code, 1);
   }
-  assert.deepEqual(await recordsOf(wire, "t"), []);
+  assert.match((await start(wire, "consume t").ended).err, /there is no topic t/);
 });
 
 Deno.test("produce --json takes headers as pairs, and consume refuses a time in place of an offset", async () => {

@@ -56,7 +56,8 @@ securityTest("A secured broker revokes credentials and resists hostile clients",
   }
   await t.step("deleting a user does not reactivate its password from the static config", async () => {
     assert.ok(await getsIn(broker.connect(SASL), scram("app", "stolen")));
-    await broker.createUser("app");
+    const changed = await broker.admin(`users set-password app --password-file ${pki.write("new", PASSWORD)}`);
+    assert.equal(changed.err, "");
     assert.equal((await broker.admin("users delete app")).code, 0);
     assert.ok(!await getsIn(broker.connect(SASL), scram("app", "stolen")));
   });

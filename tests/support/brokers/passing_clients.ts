@@ -55,7 +55,8 @@ export const visits: Readonly<Record<string, (client: LooseClient, visit: Visit)
     assert.equal(left.errorCode, ErrorCode.NONE);
   },
   async "a connection"(client, { name, topic }) {
-    await client.call("ApiVersions", { clientSoftwareName: name, clientSoftwareVersion: "1" }, 3);
+    // A library of its own would list the client for a minute in `kaas clients`.
+    await client.call("ApiVersions", { clientSoftwareName: "library", clientSoftwareVersion: "1" }, 3);
     await client.call("Metadata", { topics: [{ name: topic }, { name }], allowAutoTopicCreation: false }, 9);
   },
 };

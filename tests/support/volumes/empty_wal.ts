@@ -20,7 +20,7 @@ export async function emptyWal(dataFolder: string): Promise<void> {
     const file = openSync(`${folder}/${last.stem}.log`, "r+");
     for (const { position, bytes } of patches) writeSync(file, bytes, 0, bytes.length, position);
     closeSync(file);
-    for (const path of [pointer, `${pointer}.copy`]) rmSync(path, { force: true });
+    for (const path of globSync(`${pointer}*`)) rmSync(path);
   }
   rmSync(`${dataFolder}/${WAL_FOLDER}`, { recursive: true, force: true });
 }

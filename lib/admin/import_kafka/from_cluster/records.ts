@@ -3,6 +3,7 @@
 import { Buffer } from "node:buffer";
 import type { Publication } from "../../../backup/prepared_topic.ts";
 import { mapLimited } from "../../../base/async/map_limited.ts";
+import { offsetsText } from "../../../base/offset_range.ts";
 import type { TopicPartition } from "../../../base/topic_partition.ts";
 import { DataFolders } from "../../../cluster/topics/data_folders.ts";
 import { idFile } from "../../../cluster/topics/topic_files.ts";
@@ -27,10 +28,12 @@ export async function compareRecords(sides: Sides): Promise<Finding[]> {
   const keys = topics.flatMap(({ partitions }) => partitions);
   const leftBehind = await mapLimited(keys, PARTITIONS_AT_ONCE, async (key) => {
     const first = await firstLackingOffset(sides, key);
-    const offsets = `offsets ${first} to ${watch.after.bounds.get(partitionKey(key))!.endOffset - 1}`;
-    return first === null
-      ? []
-      : `${partitionKey(key)} has grown at the source since its cut-over: kaas lacks ${offsets}`;
+    if (first === null) return [];
+    const offsets = offsetsText([{
+      firstOffset: first,
+      endOffset: watch.after.bounds.get(partitionKey(key))!.endOffset,
+    }]);
+    return `${partitionKey(key)} has grown at the source since its cut-over: kaas lacks ${offsets}`;
   });
   return findings("loss", [...running ? await unservedRecords(running.client, published) : [], ...leftBehind.flat()]);
 }

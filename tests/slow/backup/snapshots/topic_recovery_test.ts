@@ -136,7 +136,7 @@ Deno.test("topics undelete of a reused name requires --as or --replace, and work
     await commit(wire, "g", at);
   }
   await fails(wire, "topics undelete t", /choose one with --id/);
-  await fails(wire, `topics undelete t --id ${ids[0]}`, /already exists: use --as NAME, or --replace/);
+  await fails(wire, `topics undelete t --id ${ids[0]}`, /already exists: .*--as NAME.*--replace/);
   await fails(wire, `topics undelete t --id ${ids[0]} --as ../x`, /characters other than/);
   await ok(wire, `topics undelete t --id ${ids[0]} --replace`);
   await ok(wire, `topics undelete t --id ${ids[2]} --as u`);

@@ -9,6 +9,7 @@ import type { TestCluster } from "../../../support/brokers/cluster_load.ts";
 import { adminText, tryAdmin } from "../../../support/processes/admin.ts";
 import { type BrokerProcess, until } from "../../../support/processes/broker_process.ts";
 import { ask, healthPortOf } from "../../../support/processes/health_checks.ts";
+import { emptyWal } from "../../../support/volumes/empty_wal.ts";
 import { onWire, read, settings, untilHealth } from "./support.ts";
 
 const oneBroker = { brokerCount: 1, settings };
@@ -70,6 +71,7 @@ for (const [at, [place, offsets, rest]] of places.entries()) {
       );
       const path = (await threeSegments(cluster))[at];
       await broker[stop]();
+      await emptyWal(cluster.dataFolder);
       const putBack = moveAway(cluster, path);
       await broker.restart();
       await untilReported(broker, problem);

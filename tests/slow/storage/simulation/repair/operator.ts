@@ -15,13 +15,11 @@ export const REPAIR_ROUNDS = 6;
 
 /** Returns the offsets that the text of a repair gives up. What it says that a file has is not among them. */
 export function givenUpBy(effect: string): OffsetRange[] {
-  // Version 0.7.0 names the offsets that a partition lacks, and then "gives them up".
-  const lead = effect.includes("gives up offsets") ? "gives up" : "lacks|/\\d+:";
-  const lists = effect.matchAll(
-    new RegExp(`(?:${lead}) offsets ((?:\\d+ (?:to \\d+|and later, if any)(?:, )?)+)`, "g"),
-  );
-  return [...lists].flatMap(([, list]) => [...list.matchAll(/(\d+) (?:to (\d+)|and later)/g)])
-    .map(([, first, last]) => ({ firstOffset: Number(first), endOffset: Number(last ?? Infinity) + 1 }));
+  const list = /gives up offsets? ((?:\d+(?: to \d+| and later, if any)?, )+)/.exec(effect)?.[1] ?? "";
+  return [...list.matchAll(/(\d+)(?: to (\d+)|( and later))?/g)].map(([, first, last = first, isOpen]) => ({
+    firstOffset: Number(first),
+    endOffset: isOpen ? Infinity : Number(last) + 1,
+  }));
 }
 
 export class Operator {
