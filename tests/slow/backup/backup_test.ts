@@ -337,7 +337,7 @@ backupTest("restore recovers users, ACLs and configs, and backup commands requir
   for (
     const command of ["backup run", "backup status", "backup verify", "topics restore other --from backup --execute"]
   ) {
-    await assertRefused(/CLUSTER_AUTHORIZATION_FAILED/, command, wire);
+    await assertRefused(/needs the permission \w+ on the cluster/, command, wire);
   }
 });
 

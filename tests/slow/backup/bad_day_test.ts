@@ -207,7 +207,7 @@ Deno.test("backup run fails on lost tiered records, and drops them with --accept
   for (const path of sites.objects(OBJECT).filter((one) => Deno.readTextFileSync(one).includes("X".padEnd(20)))) {
     Deno.removeSync(path);
   }
-  await assertRefused(/t\/0 lacks offsets 0/, "backup run", site);
+  await assertRefused(/t\/0 lacks offset 0:/, "backup run", site);
   await admin("backup run --accept-data-loss", site);
   assert.match(await textOf(site), /^Y?z$/);
 });

@@ -193,7 +193,7 @@ backupTest("backup status reports an emptied object store until its objects retu
   await assertRefused(failing, "health", wire);
   assert.match(
     (await tryAdmin("backup run", wire)).out,
-    /not every record can be read back:\n- t\/0 lacks offsets 0 to/,
+    /not every record can be read back:\n- t\/0 lacks offset 0:/,
   );
   await assertRefused(new RegExp(`2 remote segments of snapshot ${id} cannot be read`), "health", wire);
   await assertRefused(/t\/0 lacks offsets 0 to 1/, "backup verify", wire);
