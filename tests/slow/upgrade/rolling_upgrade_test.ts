@@ -10,7 +10,10 @@ import { isAvailable, succeeds } from "../../support/processes/programs.ts";
 import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 const PREVIOUS_RELEASE = "3ea371cd";
-const RELEASE_OF_FORMAT_2 = "7fda2066";
+const OLDER_RELEASES = [
+  ["0.2.0", "7fda2066", /runs an earlier version of kaas; stop all brokers/],
+  ["0.6.0", "087566de", /runs kaas 0\.6\.0, but .* stop all brokers/],
+] as const;
 /** Enough partitions for each of three brokers to use its WAL. */
 const PARTITIONS = 60;
 
@@ -28,10 +31,8 @@ function unpack(commit: string, folder: string): string[] {
   return [Deno.execPath(), "run", "-A", `${folder}/main.ts`];
 }
 
-Deno.test(
-  "A broker refuses to join one of an older data format, and says why",
-  { ignore: lacks(RELEASE_OF_FORMAT_2) },
-  async () => {
+for (const [release, commit, reason] of OLDER_RELEASES) {
+  Deno.test(`A broker refuses to join one of ${release}, and says why`, { ignore: lacks(commit) }, async () => {
     await using cleanup = new AsyncDisposableStack();
     const folder = cleanup.use(temporaryFolder()).path;
     const dataFolder = `${folder}/data`;
@@ -40,14 +41,15 @@ Deno.test(
         await startBroker({ dataFolder, settings: { "node.id": `${nodeId}` }, command }),
         (one) => one.stop(),
       );
-    const old = await start(0, [...unpack(RELEASE_OF_FORMAT_2, folder), "broker"]);
-    await assert.rejects(start(1), /runs an earlier version of kaas; stop all brokers/);
-    assert.ok(formatOf(dataFolder) < PREVIOUS_FORMAT);
+    const old = await start(0, [...unpack(commit, folder), "broker"]);
+    const format = formatOf(dataFolder);
+    await assert.rejects(start(1), reason);
+    assert.equal(formatOf(dataFolder), format);
     await old.terminate();
     await start(1);
-    assert.equal(formatOf(dataFolder), FORMAT_VERSION);
-  },
-);
+    await until(() => formatOf(dataFolder) === FORMAT_VERSION, "the format to be raised");
+  });
+}
 
 Deno.test(
   "The previous release is upgraded under load, one broker at a time, and each version recovers the other's crash",
