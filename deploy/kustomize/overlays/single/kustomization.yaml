@@ -9,7 +9,7 @@ components:
 images:
   - name: kaas
     newName: kaas
-    newTag: 0.7.0
+    newTag: 0.8.0
 replicas:
   - name: kaas-controller
     count: 1
