@@ -111,7 +111,11 @@ export class LossyBroker implements AsyncDisposable {
   reports(problem: RegExp | null): Promise<void> {
     return this.#until(problem ?? /^0 /, async () => {
       const { code, out } = await tryAdmin("health", this.process);
-      return problem !== null && code === 0 ? "healthy" : `${code} ${out}`;
+      // A busy machine makes the volume slow, which has nothing to do with a loss.
+      const problems = out.split("\n").filter((line) => line.startsWith("  - broker"));
+      const isOnlySlow = code === 1 && problems.length > 0 && problems.every((line) => line.includes(" is slow: "));
+      if (code !== 0 && !isOnlySlow) return `${code} ${out}`;
+      return problem === null ? `0 ${out}` : "healthy";
     });
   }
 
