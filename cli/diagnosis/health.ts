@@ -85,12 +85,14 @@ function healthText({ verdict, reasons, brokers, warnings }: Health): string {
     ));
   }
   if (warnings.length > 0) {
-    parts.push(table(
-      ["LAST", "BROKERS", "#TIMES", "WARNING"],
-      warnings.slice(0, SHOWN_WARNINGS).map((
-        one,
-      ) => [timeText(one.atMs), one.nodeIds.join(), one.count, `${one.message}  ${one.details}`]),
-    ));
+    parts.push(
+      "Warnings of the last day, whose causes may have ended:\n" + table(
+        ["LAST", "BROKERS", "#TIMES", "WARNING"],
+        warnings.slice(0, SHOWN_WARNINGS).map((
+          one,
+        ) => [timeText(one.atMs), one.nodeIds.join(), one.count, `${one.message}  ${one.details}`]),
+      ),
+    );
   }
   return parts.join("\n");
 }

@@ -17,6 +17,13 @@ interface Restored {
   readonly dataFolder: string;
   readonly settings: SavedSettings | null;
   readonly isSecure: boolean;
+  readonly isDrill: boolean;
+}
+
+/** A drill runs beside the original cluster, so no printed command may lead to that cluster's ports. */
+function withDrillPorts(settings: SavedSettings): SavedSettings {
+  const shifted = (port: number): number => port && (port < 20_000 ? port + 10_000 : port - 10_000);
+  return { ...settings, listeners: settings.listeners.map((one) => ({ ...one, port: shifted(one.port) })) };
 }
 
 /** Returns lines of text. @throws {CommandFailure} @throws {DiskError} */
@@ -25,9 +32,10 @@ export async function restoreAdvice(
   dataFolder: string,
   { url, isLossless }: { readonly url: string; readonly isLossless?: boolean },
 ): Promise<string[]> {
-  const { settings, isDrill } = (await readInheritance(realDisk, dataFolder))!;
+  const { settings: saved, isDrill = false } = (await readInheritance(realDisk, dataFolder))!;
+  const settings = isDrill && saved ? withDrillPorts(saved) : saved;
   const isSecure = settings?.isSecure ?? await exists(realDisk, secureFolder(dataFolder));
-  const restored = { kaas: context.invocation ?? "kaas", dataFolder, settings, isSecure };
+  const restored = { kaas: context.invocation ?? "kaas", dataFolder, settings, isSecure, isDrill };
   const { mechanisms } = await withState(context, dataFolder, storedUsers);
   return [
     ...isDrill
@@ -46,7 +54,7 @@ export async function restoreAdvice(
   ];
 }
 
-function startAdvice({ kaas, dataFolder, settings, isSecure }: Restored): string[] {
+function startAdvice({ kaas, dataFolder, settings, isSecure, isDrill }: Restored): string[] {
   // The folder has a cluster now, so a broker that finds none there lacks the volume.
   const command = `  ${kaas} broker --data ${shellWord(dataFolder)} --set cluster.create.enable=false`;
   if (settings === null) {
@@ -65,26 +73,34 @@ function startAdvice({ kaas, dataFolder, settings, isSecure }: Restored): string
   }
   return [
     ...lines,
-    "Start the brokers as before, or with this command and their own --advertise and --node-id, if they need those:",
+    isDrill
+      ? "Start a broker on other ports than the original cluster's:"
+      : "Start the brokers as before, or with this command and their own --advertise and --node-id, if they need those:",
     [command, ...startFlags(settings)].join(" "),
   ];
 }
 
 /** @param users those who have a stored password */
-function loginAdvice({ kaas, dataFolder, settings, isSecure }: Restored, users: readonly string[]): string[] {
+function loginAdvice({ kaas, dataFolder, settings, isSecure, isDrill }: Restored, users: readonly string[]): string[] {
+  const listener = settings?.listeners.find(({ protocol }) => protocol.startsWith("SASL"));
+  const { host = "localhost", port = 19092 } = listener ?? settings?.listeners[0] ?? {};
+  const bootstrap = `--bootstrap ${shellWord(formatAddress({ host: isWildcard(host) ? "localhost" : host, port }))}`;
+  const caution = isDrill ? [`Client files and profiles name the original cluster, so always add ${bootstrap}.`] : [];
   const logIn = (user: string, flags: string) => [
+    ...caution,
     `Former passwords and client files work. If the password of ${user} is lost, set a new one, and authenticate ` +
     "with it:",
     `  ${kaas} users ${users.includes(user) ? "set-password" : "create"} ${shellWord(user)} ` +
     `--data ${shellWord(dataFolder)}`,
     `  ${kaas} topics list ${flags} --username ${shellWord(user)}`,
   ];
-  if (isSecure) return logIn(ADMINISTRATOR, `--command-config ${shellWord(clientFileIn(dataFolder))}`);
-  const listener = settings?.listeners.find(({ protocol }) => protocol.startsWith("SASL"));
+  const clientFile = `--command-config ${shellWord(clientFileIn(dataFolder))}`;
+  if (isSecure) return logIn(ADMINISTRATOR, isDrill ? `${clientFile} ${bootstrap}` : clientFile);
   const superUsers = settings?.values["super.users"]?.split(";").map((principal) => principal.trim());
   const user = users.find((name) => superUsers?.includes(`User:${name}`));
-  if (listener === undefined || user === undefined) return ["Clients connect and authenticate as before."];
-  const address = formatAddress({ host: isWildcard(listener.host) ? "localhost" : listener.host, port: listener.port });
-  const lines = logIn(user, `--bootstrap ${shellWord(address)}${listener.protocol === "SASL_SSL" ? " --tls" : ""}`);
+  if (listener === undefined || user === undefined) {
+    return isDrill ? caution : ["Clients connect and authenticate as before."];
+  }
+  const lines = logIn(user, `${bootstrap}${listener.protocol === "SASL_SSL" ? " --tls" : ""}`);
   return [...lines, "Add the --tls-ca, --tls-cert or --sasl-mechanism that your clients use."];
 }

@@ -207,7 +207,7 @@ async function backupReasons(client: ClusterClient): Promise<Pick<HealthReason, 
         : [{ verdict: "healthy" as const, text: `backup: holds all but the last ${Math.ceil(status.ageMs / 1000)} s` }],
       ...status.neededUrls.map((url) => ({
         verdict: "healthy" as const,
-        text: `backup: the cluster still needs ${url}`,
+        text: `backup: the cluster still needs ${url}, where some of its records are stored`,
       })),
     ];
   } catch (error) {

@@ -45,5 +45,6 @@ const sentences: Readonly<Record<number, string>> = {
   [ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC]: "members of the group consume this topic; stop them first",
   [ErrorCode.UNKNOWN_MEMBER_ID]: "the group has members; stop them first",
   [ErrorCode.OFFSET_OUT_OF_RANGE]: "the offset is not in the log",
+  [ErrorCode.CORRUPT_MESSAGE]: "CORRUPT_MESSAGE: records are damaged or lost; kaas health says which, and what to do",
   [ErrorCode.POLICY_VIOLATION]: "the topic's settings forbid it",
 };

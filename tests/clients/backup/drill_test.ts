@@ -72,6 +72,29 @@ Deno.test("After the restore Job, a cluster is still secured, and the printed lo
   });
 });
 
+Deno.test(
+  "The commands that a drill prints lead to the drill, while the original cluster runs",
+  { ignore },
+  async () => {
+    using root = new OwnRoot();
+    const asAdmin = "--command-config /data/__cluster/secure/admin.properties";
+    const typed = (keys: string, line: string) =>
+      root.run(`printf '${keys}' | script -qec ${shellWord(line)} /dev/null`);
+    const original =
+      `kaas broker --data /data --listen 127.0.0.1:${freePort()} --secure --set backup.url=file:///backup`;
+    await root.serve(original, async () => {
+      await root.run(`kaas topics create early ${asAdmin}; kaas backup run ${asAdmin}`);
+      const output = await root.run(`kaas restore file:///backup --data ${root.folder}/drill --drill`);
+      await root.run(`kaas topics create late ${asAdmin}`);
+      const [start, setPassword, logIn] = printedCommands(output);
+      await typed("edam\\nedam\\n", setPassword);
+      await root.serve(start, async () => {
+        assert.deepEqual((await typed("edam\\n", logIn)).match(/^(early|late)\b/gm), ["early"]);
+      });
+    });
+  },
+);
+
 Deno.test("Admin commands with --data work on /data, directly below the root", { ignore }, async () => {
   using root = new OwnRoot();
   const onVolume = (...commands: string[]) =>
