@@ -1,6 +1,6 @@
-/** What the listeners need of a `TLSSocket` beyond its documented interface. Written for Deno 2.9. */
+/** What the listeners need of `node:net` and `node:tls` beyond their documented interfaces. Written for Deno 2.9. */
 
-import type { Socket as TcpSocket } from "node:net";
+import type { Server, Socket as TcpSocket } from "node:net";
 import type { TLSSocket } from "node:tls";
 
 /** All sockets of this thread read into these. Each chunk is passed on before the next is read. */
@@ -28,6 +28,15 @@ interface Handle {
 
 function handleOf(socket: TcpSocket): Handle {
   return Reflect.get(socket, "_handle");
+}
+
+/**
+ * Makes a listening server accept again. After one failure to accept, such as EMFILE, the runtime stops watching the port
+ * and reports nothing. Listening again on the same handle keeps the socket, and the clients that wait in its backlog.
+ */
+export function resumeAccepting(server: Server, backlog: number): void {
+  const handle: { listen(backlog: number): number } = Reflect.get(server, "_handle");
+  handle.listen(backlog);
 }
 
 /** Returns the peer's certificates in DER, its own first. Unlike `getPeerCertificate`, this parses none of them. */

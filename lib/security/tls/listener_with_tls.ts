@@ -8,7 +8,7 @@ import { type AddressInfo, createServer, type Socket as TcpSocket } from "node:n
 import { createSecureContext, type SecureContext, TLSSocket } from "node:tls";
 import { FairCache } from "../../base/client.ts";
 import { addressesToBind } from "../../base/listener_sockets.ts";
-import { flowControlOf, HandshakeRecorder, takeOverReads } from "../../deno_internals/tls_socket.ts";
+import { flowControlOf, HandshakeRecorder, resumeAccepting, takeOverReads } from "../../deno_internals/tls_socket.ts";
 import { isVersion3, Transcript } from "../../network/key_proof.ts";
 import type { AcceptedSocket, Acceptor, ListenerAddress } from "../../network/server/listener.ts";
 import type { TlsHandshake } from "../../network/server/login.ts";
@@ -19,6 +19,8 @@ import type { ListenerTls } from "./listener_tls.ts";
 /** Sockets that may wait for the broker to start. */
 const MAX_WAITING = 4096;
 const MAX_ADDRESSES = 10_000;
+/** The longest pause in accepting once file descriptors are available again. */
+const RESUME_ACCEPTING_MS = 250;
 
 /**
  * Binds an address.
@@ -60,6 +62,8 @@ async function bindTls(
   });
   await once(server.listen({ host: hostname, port, backlog }), "listening");
   server.on("error", (error) => arrival.resolve(error));
+  // No event tells that accepting has failed. `Deno.listen` would, but its sockets lack the handle for `takeOverReads`.
+  const resuming = setInterval(() => resumeAccepting(server, backlog), RESUME_ACCEPTING_MS);
   return {
     addr: server.address() as AddressInfo,
     async accept() {
@@ -71,6 +75,7 @@ async function bindTls(
       return handshakes.socketOf(waiting.shift()!);
     },
     close() {
+      clearInterval(resuming);
       server.close();
       for (const socket of waiting.splice(0)) socket.destroy();
       arrival.resolve(new Error("the listener is closed"));
