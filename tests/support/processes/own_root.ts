@@ -35,7 +35,8 @@ export class OwnRoot implements Disposable {
     const kaas = brokerCommand().slice(0, -1).map(shellWord).join(" ");
     Deno.writeTextFileSync(`${this.folder}/bin/kaas`, `#!/bin/sh\nexec ${kaas} "$@"\n`, { mode: 0o755 });
     const PATH = `${this.folder}/bin:${dirname(Deno.execPath())}:${Deno.env.get("PATH")}`;
-    this.#env = { ...environment, PATH, npm_command: "" };
+    // Every folder is a mount point in here, which brokers outside must not remember.
+    this.#env = { ...environment, PATH, npm_command: "", XDG_STATE_HOME: `${this.folder}/state` };
   }
 
   /** Replaces `/data` with an empty volume. */
