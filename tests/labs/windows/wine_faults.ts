@@ -17,6 +17,12 @@ const faults: Readonly<Record<string, string>> = {
   "Records that a successor has deleted stay deleted, wherever a deletion of records was paused": REMOVAL,
   "Records that a successor has deleted stay deleted, wherever a clean stop was paused": REMOVAL,
   "A successor that is paused at any call truncates no record that a later one has served": REMOVAL,
+  // One broker still waits for the other's lock file when the test removes their folder.
+  "deletes nothing that the first keeps": REMOVAL,
+  "A second broker deletes nothing that a dynamic setting of the first alone keeps": REMOVAL,
+  "A shorter retention takes effect when the last broker restarts with it": REMOVAL,
+  "backup.url=none beside a broker that makes backups is reported, and remembered only when all have it": REMOVAL,
+  "A broker whose clock is ahead of the volume's from its start expires nothing early": REMOVAL,
   "A folder move's final copy is complete despite coarse times from the file system": REPLACEMENT,
   "The open-file and lock checks pass on a local folder, and free space is reported": REMOVAL,
   "The atomic-rename check passes on a local folder": REPLACEMENT,

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { parsePosition } from "../../../cli/records/position.ts";
+import { needsLinux } from "../../support/processes/programs.ts";
 
 const terminal = { err() {} };
 const nowMs = new Date(2026, 2, 1, 15, 30).getTime();
@@ -48,7 +49,9 @@ Deno.test("parsePosition() rejects malformed times and impossible dates", () => 
   }
 });
 
-Deno.test("parseInstant() refuses a local time that the clock skips or shows twice", async () => {
+Deno.test("parseInstant() refuses a local time that the clock skips or shows twice", {
+  ignore: needsLinux("the variable TZ"),
+}, async () => {
   const module = import.meta.resolve("../../../lib/base/time_text.ts");
   const times = ["2026-03-29 2:30", "2026-10-25 2:30", "2026-10-25 3:00"];
   const script = `import { parseInstant } from "${module}";

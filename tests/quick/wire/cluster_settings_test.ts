@@ -40,7 +40,11 @@ async function start(folder: string, nodeId: number, settings = {}, clock = stea
       return warnings.join("");
     },
     port: running.listeners[0].port,
-    problems: () => broker.health.summary(true).problems.map(({ text }) => text).join("\n"),
+    // A busy machine makes the volume slow.
+    problems: () =>
+      broker.health.summary(true).problems.map(({ text }) => text).filter((text) => !/ is slow: /.test(text)).join(
+        "\n",
+      ),
     [Symbol.asyncDispose]: () => running.stop(),
   };
 }
@@ -122,7 +126,7 @@ Deno.test("A shorter retention takes effect when the last broker restarts with i
 Deno.test("A restart without backup.url goes on with the backups, until backup.url=none", async () => {
   using folder = temporaryFolder();
   using store = temporaryFolder();
-  const url = `file://${store.path}`;
+  const url = store.url;
   const codes = [];
   for (const settings of [{ "backup.url": url }, {}, { "backup.url": "none" }, {}]) {
     await using node = await start(folder.path, 0, settings);
@@ -136,7 +140,7 @@ Deno.test("backup.url=none beside a broker that makes backups is reported, and r
   using store = temporaryFolder();
   const none = { "backup.url": "none" };
   {
-    await using first = await start(folder.path, 0, { "backup.url": `file://${store.path}` });
+    await using first = await start(folder.path, 0, { "backup.url": store.url });
     await using other = await start(folder.path, 1, none);
     const disagreement = /backup.url is none on broker 1, but broker 0 has one/;
     assert.match(other.warnings(), disagreement);

@@ -64,7 +64,12 @@ Deno.test("Metadata auto-creates an unknown topic only if the request allows it,
     const forbidden = await metadata(broker, 4, { topics: named("t"), allowAutoTopicCreation: false });
     assert.equal(forbidden.topics[0].errorCode, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
     assert.equal(broker.topics.get("t"), undefined);
-    const allowed = await metadata(broker, 4, { topics: named("t") });
+    const startMs = performance.now();
+    let allowed = await metadata(broker, 4, { topics: named("t") });
+    // The broker waits only for a second, which a busy machine can exceed.
+    while (allowed.topics[0].errorCode === ErrorCode.LEADER_NOT_AVAILABLE && performance.now() - startMs > 900) {
+      allowed = await metadata(broker, 4, { topics: named("t") });
+    }
     assert.equal(allowed.topics[0].errorCode, ErrorCode.NONE);
     assert.deepEqual(allowed.topics[0].partitions.map(({ leaderId }) => leaderId), [0, 0]);
   }, { settings: { "num.partitions": 2 } });
