@@ -98,7 +98,7 @@ const AFTERWARDS: readonly Use[] = [
   'kaas standby "$BACKUP" --data second --once',
   "kaas promote --data second --wait 1s --yes",
   'kaas diverged "$BACKUP" --data data',
-  'kaas backup delete "$BACKUP/$(ls backup | grep -F .)" --accept-data-loss --yes',
+  'kaas backup delete "$BACKUP/$(ls backup | grep -m1 -F .)" --accept-data-loss --yes',
   ["kaas import-kafka kafka --data imported", /has no meta.properties/],
   "kaas import-strimzi strimzi.yaml | grep 'apiVersion: kaas.dev'",
 ];
