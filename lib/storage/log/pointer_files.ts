@@ -46,7 +46,7 @@ export class PointerFiles {
     return this.#copyChanges.run(async () => {
       const former = this.copyOffset;
       this.copyOffset = null;
-      if (former === null) await this.#add([this.#copy(offset)]).then(() => this.fence.sync());
+      if (former === null) await this.#add([this.#lateCopy(offset)]);
       else {
         // Needs no sync: the former name is still true.
         this.#paths.add(this.#pathOf(offset));
@@ -73,6 +73,20 @@ export class PointerFiles {
 
   #copy(offset: number): NewFile {
     return syncedFile({ path: this.#pathOf(offset), bytes: this.label });
+  }
+
+  /**
+   * Thousands of logs may need a late copy at once, and their syncs would hold up the commits. Without a sync, only a power
+   * failure can take the copy, and the pointer survives that.
+   */
+  #lateCopy(offset: number): NewFile {
+    return {
+      path: this.#pathOf(offset),
+      create: async (temporary, disk) => {
+        const handle = await disk.open(temporary, "create");
+        await handle.write(0, this.label).finally(() => handle.close());
+      },
+    };
   }
 
   #pathOf(committedOffset?: number): string {
