@@ -416,10 +416,11 @@ Deno.test("Without Deno's runtime, `deno task compile` fails with one line that 
   const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
     args: ["task", "--quiet", "compile", "dist/kaas"],
     cwd: repositoryFolder,
-    env: { DENORT_BIN: "/nonexistent" },
+    env: { DENORT_BIN: "/nonexistent", NO_COLOR: "1" },
   }).output();
   assert.equal(code, 1);
-  assert.match(Buffer.concat([stdout, stderr]).toString(), /^[^\n]*DENORT_BIN[^\n]*deno task npm"\n$/);
+  // Deno announces whatever its cache lacks.
+  assert.match(Buffer.concat([stdout, stderr]).toString(), /^(Download .*\n)*[^\n]*DENORT_BIN[^\n]*deno task npm"\n$/);
 });
 
 Deno.test(
