@@ -27,6 +27,7 @@ const rareSchedules = {
   204409: "A file that is put back is read, although the former file only gives errors",
   302291: "Another partition's file is not salvaged because it begins with the same marker",
   303378: "More damage does not turn a recorded loss into an unfinished write",
+  91007391: "Compaction right after the first backup keeps the tombstones that the backup lacks",
 };
 for (const [seed, name] of Object.entries(rareSchedules)) {
   Deno.test(name, async () => void await runSchedule(Number(seed)));
