@@ -68,13 +68,12 @@ const ROWS = {
   "transactions find-hanging": KEEPS,
   "configs describe": KEEPS,
   "configs alter": NAMED,
-  "delete-records": async (sites) =>
-    online(
-      await withTopic(sites),
-      "delete-records --topic t --before-offset 1",
-      /t\/0: the records before offset 1/,
-      "topics describe t",
-    ),
+  "delete-records": async (sites) => {
+    const line = "delete-records --topic t --before-offset 1";
+    const row = online(await withTopic(sites), line, /t\/0: the records before offset 1/, "topics describe t");
+    // The rest of the description has rates, which change by themselves.
+    return { ...row, state: async () => (await row.state())[0].partitions[0].logStartOffset };
+  },
   "users list": KEEPS,
   "users create": KEEPS,
   "users set-password": NAMED,

@@ -226,12 +226,14 @@ Deno.test("Without a terminal, admin commands print plain text in a fixed order"
   for (const command of ["topics list", "groups list", "partitions"]) {
     assert.match(await says(`admin ${command}`), /alfa.*zulu/s);
   }
+  // Rates and ages change by themselves, and with them the widths of their columns.
+  const withoutFigures = (text) => text.replace(/ +([\d.]+( (Ki)?B)?|-)(?=\s)/g, " N").replace(/ +/g, " ");
   for (
     const command of ["topics describe alfa", "groups describe alfa", "configs describe --topic alfa --all", "brokers"]
   ) {
     const out = await says(`admin ${command}`);
     assert.match(out, /^[\n -~]+$/, command);
-    assert.equal(await says(`admin ${command}`), out);
+    assert.equal(withoutFigures(await says(`admin ${command}`)), withoutFigures(out));
   }
   for (const command of ["cluster", "brokers"]) assert.doesNotMatch(await says(`admin ${command}`), / -[\s,]/);
 });
