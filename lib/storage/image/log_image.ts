@@ -6,7 +6,7 @@
 import { settleAll } from "../../base/async/settle_all.ts";
 import { intersection, type OffsetRange } from "../../base/offset_range.ts";
 import { logFileName, segmentFileName, type SegmentName, segmentStem } from "../../partition_state.ts";
-import { nextOffset, setBaseOffset, setLeaderEpoch } from "../../protocol/records/batch.ts";
+import { setBaseOffset, setLeaderEpoch } from "../../protocol/records/batch.ts";
 import { concatenate } from "../../protocol/records/concatenate.ts";
 import { buildEndTransactionMarker } from "../../protocol/records/control.ts";
 import { writeSynced } from "../../volume/disk/atomic_replace.ts";
@@ -136,12 +136,13 @@ export async function writeLog(
   const forgetsProducers = detachment !== undefined && !detachment.keepsProducers;
   const producers = forgetsProducers ? open.map((producer) => ({ ...producer, window: [] })) : image.producers;
   const batches = detachment ? closingBatches(open, detachment) : [];
-  let highWatermark = logEndOffset;
+  const last = new Fingerprint(logEndOffset);
   for (const batch of batches) {
-    setBaseOffset(batch, 0, highWatermark);
+    setBaseOffset(batch, 0, last.endOffset);
     setLeaderEpoch(batch, 0, epoch);
-    highWatermark = nextOffset(batch);
+    last.add(batch, 0, last.bytes);
   }
+  const highWatermark = last.endOffset;
   const missing = image.missing?.filter(({ baseOffset }) => baseOffset < logEndOffset) ?? [];
   const missingAborts = missing.filter(({ aborted }) => aborted.length > 0);
   const lacking = missing.map((one) => ({
@@ -163,12 +164,15 @@ export async function writeLog(
     }),
     checkpointFile(folder, {
       segmentBase: logEndOffset,
-      position: 0,
-      highWatermark: logEndOffset,
+      position: last.bytes,
+      highWatermark,
       leaderEpoch: epoch,
       logStartOffset,
       sealedSizes: new Map(listed.map((segment) => [logNameOf(segment), segment.bytes])),
-      fingerprints: new Map(listed.map((segment) => [logNameOf(segment), segment.fingerprint])),
+      fingerprints: new Map(listed.map((segment) => [logNameOf(segment), segment.fingerprint])).set(
+        lastName,
+        `${last}`,
+      ),
       damaged: segments.filter(({ isDamaged }) => isDamaged).map(logNameOf),
       lost: image.beyondRepair?.length ? image.beyondRepair : undefined,
       givenUp,

@@ -28,7 +28,7 @@ export interface LogTail {
   readonly syncedOffset: number;
   /** The offset that the side files name, whichever program wrote them. Damage below it is no torn tail. */
   readonly claimedOffset: number;
-  /** Whether records may have followed the synced offset, because the last leader did not close the log. */
+  /** Whether records may have followed the synced offset, because nothing shows that the log was closed there. */
   readonly mayHaveGrown: boolean;
   /** Whether the manifest implies a later segment, of which not even the name is known. */
   readonly lacksLater: boolean;

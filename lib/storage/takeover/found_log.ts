@@ -67,6 +67,8 @@ export async function readLog(takeover: Takeover, entries: readonly Entry[]): Pr
   const isRepaired = last !== undefined && listed.listed.get(logNameOf(last))?.isReplaced;
   // A segment of a higher epoch is begun only after the replay.
   const pointers = isRepaired ? [] : state.walPointers.filter(({ epoch }) => epoch >= lastEpoch);
+  const isNew = !names.has(BEGUN_NAME) && state.live.length === 0;
+  const isEndRecorded = isNew || ownManifest !== null || isOwn(checkpoint);
   const tail = {
     replay: await readWalReplay(walOf(takeover), pointers, last),
     syncedOffset: Math.max(
@@ -77,8 +79,7 @@ export async function readLog(takeover: Takeover, entries: readonly Entry[]): Pr
       damage.offsets("given-up").at(-1)?.endOffset ?? 0,
     ),
     claimedOffset: Math.max(manifest?.highWatermark ?? 0, checkpoint?.highWatermark ?? 0),
-    mayHaveGrown: fence.hasDeposed || isUnserved || pointers.length > 0 ||
-      (names.has(BEGUN_NAME) && !manifest && !checkpoint),
+    mayHaveGrown: fence.hasDeposed || isUnserved || pointers.length > 0 || !isEndRecorded,
     lacksLater: lastEpoch > (last?.epoch ?? 0),
     mayBeSealed: (manifest?.epoch ?? 0) > (last?.epoch ?? 0),
   };

@@ -319,6 +319,44 @@ storageTest("A copy of a log lacks its missing segment too, and knows what was a
   await copy.relinquish();
 });
 
+storageTest(
+  "The markers that end the transactions of a copy are on record before its first takeover",
+  async (bench) => {
+    const log = await write(await bench.takeOver(1), [transactional(5)]);
+    using folder = temporaryFolder();
+    {
+      using cut = log.cut();
+      await writeLog(bench.disk, folder.path, await cut.image(() => Promise.resolve()), {
+        place: linkingFrom(bench.disk, bench.path("")),
+        detachment: { committing: new Set(), epochAfter: () => 2, nowMs: 1 },
+      });
+    }
+    await log.relinquish();
+    const copy = new Bench(folder.path);
+    const bytes = remove(copy, logFileName(2, 5));
+    remove(copy, "manifest.json");
+    assert.deepEqual(await offlineFor(copy.takeOver(3)), [offsetRange(5, 6)]);
+    writeFileSync(copy.path(logFileName(2, 5)), bytes);
+    const whole = await copy.takeOver(4);
+    const { abortedTransactions } = await read(whole, { limit: "lastStableOffset" });
+    assert.deepEqual([whole.lastStableOffset, abortedTransactions], [6, [{ producerId: 7, firstOffset: 0 }]]);
+    await whole.relinquish();
+  },
+);
+
+storageTest(
+  "An unreadable last segment has an unknown end, if no side file of this program is there",
+  async (bench) => {
+    writeFileSync(bench.path(logFileName(1, 0)), batchOf(5, { leaderEpoch: 1 }));
+    bench.hooked.hook = failing("read", /-0+\.log$/);
+    assert.deepEqual(await offlineFor(bench.takeOver(2)), [offsetRange(0, Infinity)]);
+    bench.hooked.hook = () => {};
+    const log = await bench.takeOver(3);
+    assert.deepEqual(await offsetsOf(log), numbers(0, 5));
+    await log.relinquish();
+  },
+);
+
 storageTest("Retention spares a damaged segment that has lost its youngest records too", async (bench) => {
   const young = () => batchOf(1, { timestamp: bench.clock.wallMs() });
   await (await write(await bench.takeOver(1), [batchOf(1), batchOf(1), young()], [young()])).relinquish();

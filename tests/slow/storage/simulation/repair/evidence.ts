@@ -52,7 +52,7 @@ export class Evidence {
   /** The .log files as the latest base backup has them. */
   #backedUp = new Map<string, Uint8Array>();
   #hasCompacted = false;
-  /** Whether a .log file has been harmed since a leader last began to serve with all of them intact. */
+  /** Whether a .log file has been harmed since a leader last began to serve with all of them intact and readable. */
   #mayHaveLoss = false;
   /** Whether a file was ever harmed of which kaas had no description, or lost that description. */
   #hasUnrecordedHarm = false;
@@ -77,11 +77,6 @@ export class Evidence {
     }
     if (name.endsWith(".wal")) return this.#destroyedIn === null;
     if (!name.endsWith(".log")) return !change.startsWith("foreign");
-    // The markers with which a copy of the topic ends its transactions are on no record at first.
-    const hasServed = this.#epochs.has(parseSegmentFileName(name)!.epoch);
-    if (!hasServed && !this.#recorded.has(name) && !this.harms.has(name) && this.world.files.get(name)!.size > 0) {
-      return false;
-    }
     const isOld = change === "older" || (change === "intact" && (this.hasAccepted || this.harms.get(name)!.isOutdated));
     if (this.#destroyedIn !== null) return change === "intact" ? !isOld : this.#isEvident(name, change);
     // Without compaction, an old copy is only a shorter or a longer one.
@@ -107,7 +102,8 @@ export class Evidence {
     const { leaderEpoch, openLog } = broker?.partition ?? {};
     if (openLog && !this.#epochs.has(leaderEpoch!)) {
       this.#epochs.set(leaderEpoch!, false);
-      this.#mayHaveLoss = this.harms.size > 0;
+      // A file that is back ends its loss only once it has been read.
+      this.#mayHaveLoss = this.harms.size > 0 || (this.#mayHaveLoss && this.world.activeFaults.length > 0);
     }
     for (const name of this.#unseen) {
       const segment = parseSegmentFileName(name)!;
@@ -194,8 +190,14 @@ export class Evidence {
     this.#epochs.set(epoch, true);
     if (epoch > (this.#destroyedIn ?? -1) && !this.#hadReadErrors) this.#destroyedIn = null;
     if (this.#destroyedIn !== null) return;
-    // A file that was harmed before its description was written cannot be described.
-    for (const { name } of this.world.files.logs()) if (!this.harms.has(name)) this.#recorded.add(name);
+    // A file that was harmed before its description was written cannot be described. Nor can the file before a missing
+    // one, since it may look shortened.
+    const { files } = this.world;
+    const missing = [...this.harms.keys()].filter((name) => !files.get(name));
+    const looksShortened = new Set(missing.map((gone) => files.logs().findLast(({ name }) => name < gone)?.name));
+    for (const { name } of files.logs()) {
+      if (!this.harms.has(name) && !looksShortened.has(name)) this.#recorded.add(name);
+    }
   }
 
   async compacting(pass: () => Promise<unknown>): Promise<void> {
