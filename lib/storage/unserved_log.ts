@@ -16,13 +16,14 @@ const BACKOFF = { minMs: 50, maxMs: 1000 };
 /**
  * Recovers a log, and closes it after `use`.
  * @param attempts how often to try, if another process recovers the same log meanwhile
+ * @param compacts the topic's policy. If its checkpoints are lost, nothing else tells merged segments from missing ones.
  * @throws {DiskError}
  */
 export function withUnservedLog<T>(
   { disk, clock, logger, resources }: Platform & { readonly resources?: FolderResources },
   directory: string,
   use: (log: PartitionLog) => Promise<T>,
-  { attempts = 4, healing = WITHOUT_BACKUP } = {},
+  { attempts = 4, compacts = false } = {},
 ): Promise<T> {
   const attempt = async () => {
     const { state } = await readPartitionFolder(disk, directory);
@@ -34,10 +35,10 @@ export function withUnservedLog<T>(
       logger,
       barrier: CommitBarrier.withoutSession(clock),
       isUnserved: true,
-      config: defaultLogConfig,
+      config: { ...defaultLogConfig, compacts },
       resources: resources?.shared,
       leaderEpoch,
-      healing,
+      healing: WITHOUT_BACKUP,
     });
     return await log.tidy().then(() => use(log)).finally(() => log.abandon());
   };

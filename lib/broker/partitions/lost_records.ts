@@ -8,7 +8,7 @@ import type { ReadOnlyDisk } from "../../volume/disk/disk.ts";
 export async function mayLackRecords(disk: ReadOnlyDisk, folder: string, listed: PartitionFolder): Promise<boolean> {
   const { state: { live, orphans, legacyLosses }, names } = listed;
   if (names.has(LOSS_NAME) || legacyLosses.length > 0) return true;
-  if (live.length === 0) return names.has(BEGUN_NAME);
+  if (live.length === 0) return names.has(BEGUN_NAME) || names.has(CHECKPOINT_NAME);
   const checkpoint = names.has(CHECKPOINT_NAME) && (await readCheckpoint(disk, folder)).value || null;
   if (!isOwn(checkpoint)) return names.has(BEGUN_NAME) && live[0].baseOffset > 0;
   const { lost, damaged, logStartOffset, segmentBase } = checkpoint;

@@ -74,6 +74,11 @@ export class DeletedTopics {
     return recordIn(disk, folder).write(unfenced(disk), { ...topic, deletedMs: clock.wallMs() });
   }
 
+  /** Returns undefined if the record is missing or damaged. */
+  async read(topic: TopicIdentity): Promise<DeletedTopic | undefined> {
+    return (await recordIn(this.options.disk, this.folderOf(topic)).read()).value;
+  }
+
   /** Returns whether a folder is still to be kept. A person can save the files of a folder whose record is damaged. */
   async isKept(folder: string): Promise<boolean> {
     const { disk, clock } = this.options;

@@ -5,7 +5,7 @@
 
 import { settleAll } from "../../base/async/settle_all.ts";
 import { intersection, type OffsetRange } from "../../base/offset_range.ts";
-import { logFileName, segmentFileName, type SegmentName, segmentStem } from "../../partition_state.ts";
+import { BEGUN_NAME, logFileName, segmentFileName, type SegmentName, segmentStem } from "../../partition_state.ts";
 import { setBaseOffset, setLeaderEpoch } from "../../protocol/records/batch.ts";
 import { concatenate } from "../../protocol/records/concatenate.ts";
 import { buildEndTransactionMarker } from "../../protocol/records/control.ts";
@@ -155,6 +155,7 @@ export async function writeLog(
   const lastName = logNameOf({ epoch, baseOffset: logEndOffset });
   const files = [
     { path: `${folder}/${lastName}`, bytes: concatenate(batches) },
+    { path: `${folder}/${BEGUN_NAME}`, bytes: new Uint8Array() },
     manifestFile(folder, { epoch, highWatermark, logStartOffset, fingerprintEpoch: epoch, others: {} }),
     snapshotFile(folder, { entries: () => producers, undecided }, {
       offset: logEndOffset,

@@ -27,7 +27,7 @@ import { definitionOf, type Topic, type Topics } from "../../../cluster/topics/t
 import type { TopicContent } from "../../../cluster/topics/topic_staging.ts";
 import type { FolderTopicStore } from "../../../cluster/topics/topic_store.ts";
 import type { BrokerConfig } from "../../../config/broker_config.ts";
-import { overridesToJson } from "../../../config/topic_config.ts";
+import { isCompacted, overridesToJson } from "../../../config/topic_config.ts";
 import { cloneTopicRequest, undeleteTopicRequest } from "../../../protocol/messages/snapshots.ts";
 import { type ValueOf, ZERO_UUID } from "../../../protocol/schema.ts";
 import { type DetachOptions, EMPTY_IMAGE, linkingFrom, writeLog } from "../../../storage/image/log_image.ts";
@@ -208,7 +208,7 @@ export class TopicRecovery {
         const image = await withUnservedLog(this.options, directory, async (log) => {
           using cut = log.cut();
           return await cut.image(() => Promise.resolve());
-        });
+        }, { compacts: isCompacted(topic.config, this.options.config) });
         const detachment = { ...ending, committing };
         const place = linkingFrom(disk, `${directory}/`);
         return await writeLog(disk, target, { ...image, shares: moved(image.shares) }, { place, detachment });

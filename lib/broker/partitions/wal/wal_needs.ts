@@ -3,6 +3,8 @@
 import { directoryBelow } from "../../../cluster/topics/data_folders.ts";
 import type { TopicIdentity } from "../../../cluster/topics/topic_files.ts";
 import type { FolderTopicStore } from "../../../cluster/topics/topic_store.ts";
+import type { BrokerConfig } from "../../../config/broker_config.ts";
+import { isCompacted } from "../../../config/topic_config.ts";
 import { neededWals, partitionStateOf, pendingWalPointers } from "../../../partition_state.ts";
 import type { FolderResources } from "../../../storage/log/resources.ts";
 import { withUnservedLog } from "../../../storage/unserved_log.ts";
@@ -13,6 +15,7 @@ import type { Platform } from "../../../volume/platform.ts";
 import type { Partitions } from "../partitions.ts";
 
 export interface WalNeedsOptions extends Platform {
+  readonly config: BrokerConfig;
   /** The home folder. */
   readonly dataFolder: string;
   readonly store: FolderTopicStore;
@@ -65,9 +68,11 @@ export function walNeeds(options: WalNeedsOptions, walDataFolder: string, isOutO
     const directory = walDataFolder === dataFolder ? home : directoryBelow(walDataFolder, home, topicId);
     if (fate === "deleted") {
       if (isOutOfTime()) return true;
-      // An undelete that runs meanwhile has precedence.
-      const recover = () => withUnservedLog(options, directory, () => Promise.resolve(), { attempts: 1 });
-      if (await hasPointer(directory, entries, pendingWalPointers)) await recover();
+      if (await hasPointer(directory, entries, pendingWalPointers)) {
+        const compacts = isCompacted((await store.deleted.read(topic))?.config ?? {}, options.config);
+        // An undelete that runs meanwhile has precedence.
+        await withUnservedLog(options, directory, () => Promise.resolve(), { attempts: 1, compacts });
+      }
       return await hasPointer(directory, entries);
     }
     const led = partitions.get(name, index);

@@ -28,6 +28,8 @@ const rareSchedules = {
   302291: "Another partition's file is not salvaged because it begins with the same marker",
   303378: "More damage does not turn a recorded loss into an unfinished write",
   91007391: "Compaction right after the first backup keeps the tombstones that the backup lacks",
+  93007579: "Health shows the loss of all segments of a copy that was never opened",
+  93007635: "An undelete does not take a merged segment for a lost one, although both checkpoints are gone",
 };
 for (const [seed, name] of Object.entries(rareSchedules)) {
   Deno.test(name, async () => void await runSchedule(Number(seed)));
