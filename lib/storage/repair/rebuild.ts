@@ -98,8 +98,10 @@ export interface Rebuilt {
 }
 
 /** Returns a result for each segment on which the backup or a person's decision has a bearing. @throws {DiskError} */
-export async function rebuild(options: RebuildOptions, findings: readonly Finding[]): Promise<Rebuilt[]> {
+export async function rebuild(options: RebuildOptions, all: readonly Finding[]): Promise<Rebuilt[]> {
   const { log, backup } = options;
+  // If a new file cannot be read either, the fault is not the file's, and more copies would only fill the volume.
+  const findings = all.filter((one) => !(one.readError && one.segment.replacement) || acceptedOf(options, one));
   // Compaction may have removed tombstones that are newer than an earlier backup. Only the latest holds them back.
   const mayUndo = backup?.isLatest ||
     !log.segments.some((one) => one.mayBeCompacted && one.endOffset > (backup?.endOffset ?? 0));

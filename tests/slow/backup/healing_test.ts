@@ -444,3 +444,25 @@ Deno.test("A passing read error that a base backup meets is not reported as a lo
   disk.hook = () => {};
   await until(async () => (await tryAdmin("health", wire)).code === 0, "health to recover", 120_000);
 });
+
+Deno.test("A segment whose replacement cannot be read either is not replaced again", async () => {
+  using store = temporaryFolder();
+  const disk = new HookedDisk();
+  await using wire = await WireBroker.start({ "backup.url": store.url, ...onRequest }, { disk });
+  await backedUp(wire, "abcdef");
+  const copies = () => pathsIn(`${wire.folder}/t`, /-0+\.log\.cut-/).length;
+  const fail = failing("read", /-0+\.log$/);
+  await whileStopped(wire, () => disk.hook = fail);
+  await until(async () => (await wire.fetch("t", 0), copies() > 0), "the first replacement");
+  // Each attempt to heal reads the file a few times.
+  let reads = 0;
+  disk.hook = (
+    operation,
+    path,
+  ) => (reads += Number(operation === "read" && /-0+\.log$/.test(path)), fail(operation, path));
+  await until(async () => (await tryAdmin("backup run", wire), reads > 40), "further attempts");
+  assert.equal(copies(), 1);
+  disk.hook = () => {};
+  await until(async () => (await wire.fetch("t", 0)).errorCode === ErrorCode.NONE, "the records");
+  assert.deepEqual(await valuesOf(wire, "t"), [..."abcdef"]);
+});

@@ -22,6 +22,8 @@ interface Harm {
   isEvident: boolean;
   /** Set once kaas may have changed the segment, so that `good` is no longer the file that it expects. */
   isOutdated: boolean;
+  /** The identity of the file that the latest change has left, or null. Any other file is one that kaas has made. */
+  left?: string | null;
   /** The first leader epoch that must find the file missing without any read, and the records that it had. */
   removal?: { readonly noticedFrom: number; readonly ids: readonly number[] };
 }
@@ -117,8 +119,9 @@ export class Evidence {
       // The successor has chosen where the file ends.
       if (file && isTail && this.harms.has(name)) this.#outdate(this.harms.get(name)!);
     }
-    for (const [name, { good, isOutdated }] of this.harms) {
-      if (!isOutdated && isSame(files.get(name)?.bytes, good)) this.harms.delete(name);
+    for (const [name, harm] of this.harms) {
+      if (harm.left === undefined) harm.left = files.get(name)?.identity ?? null;
+      if (!harm.isOutdated && isSame(files.get(name)?.bytes, harm.good)) this.harms.delete(name);
     }
   }
 
@@ -167,8 +170,8 @@ export class Evidence {
     if (!name.endsWith(".log")) return;
     const file = files.get(name);
     // The backup may have healed the segment with its version from before a compaction, which this copy now replaces.
-    const replacesHealed = this.#hasCompacted && file !== undefined &&
-      file.size > (this.harms.get(name)?.good.length ?? Infinity);
+    const replacesHealed = this.#hasCompacted && file !== undefined && this.harms.has(name) &&
+      file.identity !== this.harms.get(name)!.left;
     this.#hasUnrecordedHarm ||= replacesHealed;
     const harm = this.harms.get(name) ??
       { good: file!.bytes.slice(), wasRecorded: this.#recorded.has(name), isEvident: true, isOutdated: false };
@@ -176,6 +179,7 @@ export class Evidence {
     if (change === "remove" && this.#destroyedIn === null) {
       harm.removal = { noticedFrom: epoch + 1, ids: files.idsIn(file!) };
     } else delete harm.removal;
+    delete harm.left;
     this.harms.set(name, harm);
     this.#mayHaveLoss = true;
     this.#hasHarmedLast ||= [...this.#everSeen].every((other) => other <= name);
