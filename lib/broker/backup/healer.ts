@@ -37,6 +37,7 @@ export class Healer {
   readonly #retries = new WeakMap<Partition, { readonly backoff: Backoff; readonly atMs: number }>();
   /** What the files of a partition's lost segments looked like at the last check. */
   readonly #seenFiles = new WeakMap<Partition, string>();
+  readonly #healedFiles = new Set<string>();
   #healedSegments = 0;
   /** Monotonic. */
   #nextRepairCheckMs = 0;
@@ -111,8 +112,10 @@ export class Healer {
         hasFreeSpace: async (bytes) => await hasFreeSpace(disk, config, await partition.located(), bytes),
         onHealed: (file) => {
           logger.warn("segment healed from the backup", { ...named, file });
+          this.#healedFiles.add(file);
           this.#healedSegments++;
         },
+        wasHealed: (file) => this.#healedFiles.has(file),
       });
       this.#retries.delete(partition);
     } catch (error) {

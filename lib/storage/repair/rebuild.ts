@@ -71,6 +71,7 @@ export interface RebuildOptions {
   /** What a person was shown, and has accepted. */
   readonly accepted: readonly Loss[];
   readonly isTiered: boolean;
+  readonly wasHealed: ((path: string) => boolean) | undefined;
   examine(segment: Segment): Promise<Finding>;
   /** Returns a path for a file of about this size, which the caller removes in the end. @throws {DiskError} */
   temporaryFor(path: string, bytes: number): Promise<TemporaryPath>;
@@ -101,7 +102,8 @@ export interface Rebuilt {
 export async function rebuild(options: RebuildOptions, all: readonly Finding[]): Promise<Rebuilt[]> {
   const { log, backup } = options;
   // If a new file cannot be read either, the fault is not the file's, and more copies would only fill the volume.
-  const findings = all.filter((one) => !(one.readError && one.segment.replacement) || acceptedOf(options, one));
+  const isFutile = ({ readError, segment }: Finding) => readError && options.wasHealed?.(segment.logPath);
+  const findings = all.filter((one) => !isFutile(one) || acceptedOf(options, one));
   // Compaction may have removed tombstones that are newer than an earlier backup. Only the latest holds them back.
   const mayUndo = backup?.isLatest ||
     !log.segments.some((one) => one.mayBeCompacted && one.endOffset > (backup?.endOffset ?? 0));

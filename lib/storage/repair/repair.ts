@@ -21,6 +21,8 @@ export interface HealingOptions {
   readonly readsRemote?: boolean;
   hasFreeSpace(bytes: number): Promise<boolean>;
   onHealed?(path: string): void;
+  /** Whether this process has healed that file before. */
+  wasHealed?(path: string): boolean;
 }
 
 export const WITHOUT_BACKUP: HealingOptions = { backups: () => [], hasFreeSpace: () => Promise.resolve(true) };
@@ -71,7 +73,8 @@ export async function repair(
       return temporaries.at(-1)!;
     };
     const accepted = (await request.read()).value?.losses ?? [];
-    const options = { log, accepted, isTiered: log.isTiered, examine: examineOne, temporaryFor };
+    const { wasHealed } = healing ?? {};
+    const options = { log, accepted, isTiered: log.isTiered, wasHealed, examine: examineOne, temporaryFor };
     let latest: readonly Rebuilt[] | undefined;
     let chosen: Plan = { rebuilt: [], backup: undefined };
     for await (const backup of healing ? thenNone(healing.backups()) : []) {
