@@ -13,6 +13,10 @@ import type { CommandContext } from "../command_context.ts";
 import { requireConsent } from "../consent.ts";
 import { usedDataFolderOf } from "./data_folder.ts";
 
+const NO_DAMAGE = `Nothing needs a repair, but lost records show here only once a broker has found them.
+To read a partition's files now, run kaas inspect-partition --verify.
+`;
+
 /** Creates the command. */
 export function repairCommand({ terminal, environment, giveUp, confirm }: CommandContext) {
   return new Command("repair")
@@ -27,7 +31,7 @@ export function repairCommand({ terminal, environment, giveUp, confirm }: Comman
       await giveUp("env", "net");
       try {
         const damages = await findDamage({ disk: realDisk, random: systemRandom, dataFolder: data, clusterId });
-        if (damages.length === 0) return terminal.out("Nothing needs a repair.\n");
+        if (damages.length === 0) return terminal.out(NO_DAMAGE);
         for (const { files, effect } of damages) terminal.out(`Damaged: ${files.join(", ")}\n  ${effect}\n`);
         const repairs = damages.flatMap(({ repair }) => repair ?? []);
         if (repairs.length > 0) requireConsent({ terminal, confirm }, { yes }, "Repair?");

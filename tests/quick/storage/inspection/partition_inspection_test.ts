@@ -146,7 +146,7 @@ Deno.test("A verification skips a segment that was removed meanwhile, and record
   assert.deepEqual(verification.gaps, []);
 });
 
-Deno.test("An inspection reports a sealed segment that is missing, truncated or marked as damaged", async () => {
+Deno.test("An inspection reports a sealed segment that is missing, truncated or marked as damaged, once", async () => {
   const size = batch(0).length;
   const sealedSizes = Object.fromEntries([0, 2, 4, 6, 8].map((offset) => [log(1, offset), size]));
   const { disk } = folderDisk({
@@ -161,6 +161,19 @@ Deno.test("An inspection reports a sealed segment that is missing, truncated or 
       highWatermark: 10,
       sealedSizes,
       damaged: [log(1, 8)],
+    }),
+    "loss.json": json({
+      losses: [{
+        segment: log(1, 4),
+        problem: `${log(1, 4)} is missing`,
+        offsets: [],
+        doubted: [],
+        found: "",
+        isEndUnknown: false,
+        isUnconfirmed: false,
+        wasClosed: false,
+        mayPass: false,
+      }],
     }),
   });
   assert.deepEqual((await inspectPartition(disk, "/data/t/0")).findings, [

@@ -51,7 +51,7 @@ troubleTest("Emptied control files are rebuilt at startup, or need kaas repair i
     ) {
       empty(cluster, pattern);
     }
-    assert.match((await repair()).out, /Nothing needs a repair/);
+    assert.match((await repair()).out, /Nothing needs a repair, but .* a broker has found them/);
     await broker.restart();
     await write(cluster, "orders", "second");
     assert.deepEqual(await read(cluster, "orders", "group"), ["second"]);
