@@ -66,7 +66,7 @@ export interface Finding extends Pick<FileCheck, "gaps" | "hasGivenUp"> {
   readonly copy: SegmentCopy;
   /** Of that copy; undefined if it was not read. */
   readonly fingerprint: FileCheck["fingerprint"] | undefined;
-  /** Whether the copy has records that were lost before, and no evidence says that they are the same. */
+  /** Whether the copy has come back or is damaged, and no evidence says that its records are the former ones. */
   readonly isUnconfirmed: boolean;
   readonly isMissing: boolean;
   /** Set if the .log file is to be set aside, and has been ignored. */
@@ -150,7 +150,7 @@ async function judge(
   const copy = tail ? await lastCopy(segment, content, tail) : { ...content, baseOffset, endOffset: segment.endOffset };
   const check = content.gaps === undefined
     ? await checkFile(copy.file, copy.bytes, { ...copy, fingerprint: known, givenUp, mayBeCompacted })
-    : { gaps: content.gaps, fingerprint: undefined, hasGivenUp: false, mismatch: null };
+    : { gaps: content.gaps, fingerprint: undefined, hasGivenUp: false, mismatch: null, isUnrecognizable: false };
   const readError = errorSoFar() ?? tail?.replay.readError;
   const doubted = earlier.flatMap(({ doubted }) => intersection(doubted, rangeOf(segment)));
 
@@ -168,7 +168,8 @@ async function judge(
   const proven = [{ firstOffset: 0, endOffset: known?.endOffset ?? 0 }, ...tail?.replay.offsets ?? []];
   const returned = difference(intersection(doubted, { firstOffset: baseOffset, endOffset }), [...gaps, ...settled]);
   // The objects of a remote segment have checksums of their own.
-  const isUnconfirmed = !segment.isRemote && difference(returned, proven).length > 0;
+  const isUnconfirmed = !segment.isRemote &&
+    (difference(returned, proven).length > 0 || (check.isUnrecognizable && readError === undefined));
   // A file that cannot be read blocks consumers even if it has no records left, and only a person has it replaced.
   const offsets = difference(gaps, readError ? [deleted] : settled);
   const finding = { ...check, segment, endOffset, copy, gaps, isUnconfirmed, isMissing: content.isMissing ?? false };

@@ -25,7 +25,7 @@ const loss = z.object({
   offsets: ranges,
   /** Whether more records may have followed. The last range then ends at the offset where the log will go on. */
   isEndUnknown: z.boolean(),
-  /** Whether a file has come back, of which nothing shows that it is the lost one. */
+  /** Whether a file has come back or is damaged, and nothing shows that it is the former one. */
   isUnconfirmed: z.boolean(),
   /** Whether this is the last segment of a log that was closed cleanly, so that its end is known. */
   wasClosed: z.boolean(),

@@ -29,6 +29,8 @@ export interface FileCheck {
   readonly hasGivenUp: boolean;
   /** How the file contradicts the segment's fingerprint, to follow the file's name; null if it does not. */
   readonly mismatch: string | null;
+  /** Whether the file has valid batches, but lacks both of those by which the fingerprint could recognize it. */
+  readonly isUnrecognizable: boolean;
 }
 
 /** A segment's name leads to a file that must not be served. */
@@ -61,18 +63,24 @@ export async function checkFile(file: ScanSource, sizeBytes: number, segment: Kn
   });
   const ownGaps = intersection(gaps, { firstOffset: 0, endOffset: segment.endOffset });
   const checked = { gaps: ownGaps, fingerprint: Object.assign(whole, { endOffset: segment.endOffset }), hasGivenUp };
-  if (known === null || covered.sum === known.sum || covered.bytes === 0) return { ...checked, mismatch: null };
+  if (known === null || covered.sum === known.sum || covered.bytes === 0) {
+    return { ...checked, mismatch: null, isUnrecognizable: false };
+  }
   const lacked = difference(intersection(gaps, { firstOffset: 0, endOffset: knownEnd }), givenUp);
   // A shorter file may be a version from before a merge, whose deleted keys would come back.
   const isOther = lacked.length === 0 || (known.isCompacted && sizeBytes !== known.bytes) ||
     (seen.firstOffset < lacked[0].firstOffset && covered.firstCrc !== known.firstCrc) ||
     (seen.endOffset > lacked.at(-1)!.endOffset && covered.lastCrc !== known.lastCrc);
   const sizes = sizeBytes === known.bytes ? "" : `, and ${sizeBytes} bytes instead of ${known.bytes}`;
-  return { ...checked, mismatch: isOther ? `has other records than before${sizes}` : null };
+  const hasKnownEnd = covered.firstCrc !== 0 &&
+    (covered.firstCrc === known.firstCrc || covered.lastCrc === known.lastCrc);
+  const mismatch = isOther ? `has other records than before${sizes}` : null;
+  return { ...checked, mismatch, isUnrecognizable: covered.sum !== 0 && !hasKnownEnd };
 }
 
 /**
- * Lets a damaged file pass, since reads find its gaps. Of a large file with the right size, reads only the first batch.
+ * Lets a damaged file pass if it can be recognized, since reads find its gaps. Of a large file with the right size, reads
+ * only the first batch.
  * @throws {WrongFileError} @throws {DiskError}
  */
 export async function assertOwnFile(
@@ -99,10 +107,10 @@ export async function assertOwnFile(
     }
     if (first.firstCrc === known.firstCrc) return;
   }
-  const { mismatch, hasGivenUp } = await checkFile(file, sizeBytes, segment);
-  if (mismatch !== null || hasGivenUp) {
-    throw new WrongFileError(file.path, mismatch ?? "has records that were given up");
-  }
+  const { mismatch, hasGivenUp, isUnrecognizable } = await checkFile(file, sizeBytes, segment);
+  if (mismatch !== null) throw new WrongFileError(file.path, mismatch);
+  if (hasGivenUp) throw new WrongFileError(file.path, "has records that were given up");
+  if (isUnrecognizable) throw new WrongFileError(file.path, "is too damaged to be recognized");
 }
 
 /** Like {@link assertOwnFile}. @throws {DiskError} */

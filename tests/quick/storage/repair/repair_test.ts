@@ -357,6 +357,24 @@ storageTest(
   },
 );
 
+storageTest(
+  "The middle of a segment that is damaged at both ends is served once a person confirms it",
+  async (bench) => {
+    await (await write(await bench.takeOver(1), ["a", "b", "c"].map(keyed), [batchOf(1)])).relinquish();
+    for (const batches of [1, 3]) damage(bench.path(logFileName(1, 0)), batches * keyed("a").length - 1);
+    const log = await bench.takeOver(2, {}, healing);
+    assert.notEqual(await errorAt(log, 1), ErrorCode.NONE);
+    await healWithoutBackup(log);
+    const [{ offsets, isUnconfirmed }] = await recordedLosses(bench.disk, bench.folder);
+    assert.deepEqual([offsets, isUnconfirmed], [[offsetRange(0, 1), offsetRange(2, 3)], true]);
+    assert.equal(await errorAt(log, 1), ErrorCode.CORRUPT_MESSAGE);
+    await giveUp(bench, log);
+    const next = await bench.takeOver(3);
+    assert.deepEqual(await offsetsOf(next), [1, 3]);
+    await next.relinquish();
+  },
+);
+
 storageTest("Retention spares a damaged segment that has lost its youngest records too", async (bench) => {
   const young = () => batchOf(1, { timestamp: bench.clock.wallMs() });
   await (await write(await bench.takeOver(1), [batchOf(1), batchOf(1), young()], [young()])).relinquish();

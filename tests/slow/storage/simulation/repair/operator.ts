@@ -65,12 +65,25 @@ export class Operator {
     const givenUp: Sent[] = [];
     for (const { effect, repair } of await findDamage(search).catch(ignoreDiskError) ?? []) {
       trace.push(`    ${effect}`);
-      if (repair === undefined) continue;
+      if (repair === undefined || this.#removeForeign(effect)) continue;
       givenUp.push(...model.giveUp(givenUpBy(effect)));
       this.evidence.hasAccepted = true;
       await repair();
     }
     return givenUp;
+  }
+
+  /** Looks into the files that a repair asks to confirm, and removes those of other partitions. Returns whether any were. */
+  #removeForeign(effect: string): boolean {
+    const { files, trace } = this.world;
+    const foreign = Array.from(effect.matchAll(/(\S+\.log) has [^;]*nothing shows/g), ([, name]) => name)
+      .filter((name) => files.get(name) && files.idsIn(files.get(name)!).some(Number.isNaN));
+    for (const name of foreign) {
+      trace.push(`    the operator removes ${name}`);
+      files.remove(name);
+      this.hazards.filesChanged();
+    }
+    return foreign.length > 0;
   }
 
   async backUp(): Promise<void> {
