@@ -58,7 +58,7 @@ export interface ExaminationOptions {
   readonly readsRemote: boolean;
 }
 
-export interface Finding extends Pick<FileCheck, "gaps" | "hasGivenUp"> {
+export interface Finding extends Pick<FileCheck, "gaps" | "hasGivenUp" | "identity"> {
   readonly segment: Segment;
   /** Where the segment ends once it is repaired. */
   readonly endOffset: number;
@@ -98,7 +98,9 @@ export async function examine(log: ExaminedLog, segment: Segment, options: Exami
   const finding = await judged(local);
   const isSpare = segment.hasStub && finding.gaps.length > 0 && readError === undefined;
   const mismatch = finding.mismatch ?? (isSpare ? "is damaged" : null);
-  if (mismatch === null) return finding;
+  // Errors may come and go, so a repair could salvage batches from a file that nothing has recognized.
+  const isIgnored = readError !== undefined && finding.identity !== "passes";
+  if (mismatch === null) return isIgnored ? await judged({ ...NO_FILE, isMissing: false }) : finding;
   const without = await judged(await inStore());
   // What could be read of a file does not show that it is the wrong one.
   if (readError !== undefined) return without;
@@ -150,7 +152,7 @@ async function judge(
   const copy = tail ? await lastCopy(segment, content, tail) : { ...content, baseOffset, endOffset: segment.endOffset };
   const check = content.gaps === undefined
     ? await checkFile(copy.file, copy.bytes, { ...copy, fingerprint: known, givenUp, mayBeCompacted })
-    : { gaps: content.gaps, fingerprint: undefined, hasGivenUp: false, mismatch: null, isUnrecognizable: false };
+    : { gaps: content.gaps, fingerprint: undefined, hasGivenUp: false, mismatch: null, identity: "passes" as const };
   const readError = errorSoFar() ?? tail?.replay.readError;
   const doubted = earlier.flatMap(({ doubted }) => intersection(doubted, rangeOf(segment)));
 
@@ -169,7 +171,7 @@ async function judge(
   const returned = difference(intersection(doubted, { firstOffset: baseOffset, endOffset }), [...gaps, ...settled]);
   // The objects of a remote segment have checksums of their own.
   const isUnconfirmed = !segment.isRemote &&
-    (difference(returned, proven).length > 0 || (check.isUnrecognizable && readError === undefined));
+    (difference(returned, proven).length > 0 || check.identity === "unrecognized");
   // A file that cannot be read blocks consumers even if it has no records left, and only a person has it replaced.
   const offsets = difference(gaps, readError ? [deleted] : settled);
   const finding = { ...check, segment, endOffset, copy, gaps, isUnconfirmed, isMissing: content.isMissing ?? false };

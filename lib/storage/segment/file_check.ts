@@ -29,8 +29,11 @@ export interface FileCheck {
   readonly hasGivenUp: boolean;
   /** How the file contradicts the segment's fingerprint, to follow the file's name; null if it does not. */
   readonly mismatch: string | null;
-  /** Whether the file has valid batches, but lacks both of those by which the fingerprint could recognize it. */
-  readonly isUnrecognizable: boolean;
+  /**
+   * A damaged file is recognized by its first or last batch of data. Without both, it is `unrecognized` if it has other
+   * batches that the fingerprint covers, and else `blank`. Any file passes where no batch was recorded.
+   */
+  readonly identity: "passes" | "unrecognized" | "blank";
 }
 
 /** A segment's name leads to a file that must not be served. */
@@ -63,9 +66,8 @@ export async function checkFile(file: ScanSource, sizeBytes: number, segment: Kn
   });
   const ownGaps = intersection(gaps, { firstOffset: 0, endOffset: segment.endOffset });
   const checked = { gaps: ownGaps, fingerprint: Object.assign(whole, { endOffset: segment.endOffset }), hasGivenUp };
-  if (known === null || covered.sum === known.sum || covered.bytes === 0) {
-    return { ...checked, mismatch: null, isUnrecognizable: false };
-  }
+  if (known === null || covered.sum === known.sum) return { ...checked, mismatch: null, identity: "passes" };
+  if (covered.bytes === 0) return { ...checked, mismatch: null, identity: "blank" };
   const lacked = difference(intersection(gaps, { firstOffset: 0, endOffset: knownEnd }), givenUp);
   // A shorter file may be a version from before a merge, whose deleted keys would come back.
   const isOther = lacked.length === 0 || (known.isCompacted && sizeBytes !== known.bytes) ||
@@ -75,7 +77,7 @@ export async function checkFile(file: ScanSource, sizeBytes: number, segment: Kn
   const hasKnownEnd = covered.firstCrc !== 0 &&
     (covered.firstCrc === known.firstCrc || covered.lastCrc === known.lastCrc);
   const mismatch = isOther ? `has other records than before${sizes}` : null;
-  return { ...checked, mismatch, isUnrecognizable: covered.sum !== 0 && !hasKnownEnd };
+  return { ...checked, mismatch, identity: hasKnownEnd ? "passes" : covered.sum === 0 ? "blank" : "unrecognized" };
 }
 
 /**
@@ -107,10 +109,10 @@ export async function assertOwnFile(
     }
     if (first.firstCrc === known.firstCrc) return;
   }
-  const { mismatch, hasGivenUp, isUnrecognizable } = await checkFile(file, sizeBytes, segment);
+  const { mismatch, hasGivenUp, identity } = await checkFile(file, sizeBytes, segment);
   if (mismatch !== null) throw new WrongFileError(file.path, mismatch);
   if (hasGivenUp) throw new WrongFileError(file.path, "has records that were given up");
-  if (isUnrecognizable) throw new WrongFileError(file.path, "is too damaged to be recognized");
+  if (identity === "unrecognized") throw new WrongFileError(file.path, "is too damaged to be recognized");
 }
 
 /** Like {@link assertOwnFile}. @throws {DiskError} */

@@ -30,6 +30,7 @@ const rareSchedules = {
   91007391: "Compaction right after the first backup keeps the tombstones that the backup lacks",
   93007579: "Health shows the loss of all segments of a copy that was never opened",
   93007635: "An undelete does not take a merged segment for a lost one, although both checkpoints are gone",
+  95001323: "A repair salvages nothing from a file that read errors keep it from recognizing",
 };
 for (const [seed, name] of Object.entries(rareSchedules)) {
   Deno.test(name, async () => void await runSchedule(Number(seed)));
