@@ -29,8 +29,9 @@ export function verifiedBaseOffset(
   const stored = baseOffset(bytes, start);
   if (stored === previousEnd) return stored;
   const span = lastOffsetDelta(bytes, start) + 1;
-  // No file spans more offsets than an index can hold.
-  const isInOrder = stored > previousEnd && Number.isSafeInteger(stored) && stored - endOffset < 2 ** 31;
+  // No file spans more offsets than an index can hold, even if the segment's end is not known.
+  const knownEnd = endOffset < Number.MAX_SAFE_INTEGER ? endOffset : previousEnd + 2 ** 31;
+  const isInOrder = stored > previousEnd && Number.isSafeInteger(stored) && stored - knownEnd < 2 ** 31;
   if (nextBase !== null) {
     if (nextBase === previousEnd + span) {
       // The neighbors leave exactly enough room for this batch at `previousEnd`, so `stored` is probably wrong. Keep

@@ -31,6 +31,7 @@ const rareSchedules = {
   93007579: "Health shows the loss of all segments of a copy that was never opened",
   93007635: "An undelete does not take a merged segment for a lost one, although both checkpoints are gone",
   95001323: "A repair salvages nothing from a file that read errors keep it from recognizing",
+  95004192: "Two corrupt base offsets in the last segment do not move the end of the log",
 };
 for (const [seed, name] of Object.entries(rareSchedules)) {
   Deno.test(name, async () => void await runSchedule(Number(seed)));
