@@ -32,6 +32,7 @@ const rareSchedules = {
   93007635: "An undelete does not take a merged segment for a lost one, although both checkpoints are gone",
   95001323: "A repair salvages nothing from a file that read errors keep it from recognizing",
   95004192: "Two corrupt base offsets in the last segment do not move the end of the log",
+  96010678: "A read that goes on into a segment in memory serves no unchecked bytes from its file",
 };
 for (const [seed, name] of Object.entries(rareSchedules)) {
   Deno.test(name, async () => void await runSchedule(Number(seed)));
