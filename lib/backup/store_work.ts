@@ -15,6 +15,7 @@ import type { Stub } from "../storage/remote/stub.ts";
 import type { BatchRun } from "../storage/repair/rebuild.ts";
 import { type Disk, ignoreDiskError, ignoreGone } from "../volume/disk/disk.ts";
 import { compactJson } from "../volume/disk/json_file.ts";
+import { unrestoredNames } from "../volume/layout.ts";
 import { assess, type Assessment, type AssessmentQuery } from "./assessment.ts";
 import { type GcBasis, type GcPlan, planGc } from "./garbage_collection.ts";
 import { type BatchSearch, findBatches } from "./increments/batch_search.ts";
@@ -383,7 +384,8 @@ export class StoreWork {
   async downloadClusterFiles({ url, root }: FoundBackup, folder: string, skipped: readonly string[]): Promise<void> {
     const repository = await this.#open(url);
     const tree = (await repository.find(root, "cluster"))!;
-    await downloadTree({ disk: this.machine.disk, repository, folder }, tree, skipped);
+    const unrestored = unrestoredNames().map((name) => `/${name}`);
+    await downloadTree({ disk: this.machine.disk, repository, folder }, tree, [...skipped, ...unrestored]);
   }
 
   /** See {@link downloadLog}. Writes nothing, and resolves to undefined, if the backup does not have the partition. */

@@ -73,7 +73,6 @@ const CLUSTER_ENTRIES = {
   "balance.json": { backup: "file" },
   "credentials.json": { backup: "file" },
   "generation.json": { backup: "file" },
-  "secret.json": { backup: "file" },
   "tokens.json": { backup: "file" },
   "inherited.json": { backup: "generated" },
   "configs": { backup: "folder", files: /^[^.]/, isInIncrements: true },
@@ -101,6 +100,8 @@ const CLUSTER_ENTRIES = {
   "id": { backup: "none" },
   "loads": { backup: "none" },
   "producer_ids.claims": { backup: "none" },
+  // Whoever reads a backup must not be able to log in to the live cluster. A restored cluster makes its own secret.
+  "secret.json": { backup: "none" },
   "statefulset.json": { backup: "none" },
   "voters": { backup: "none" },
 } as const satisfies Record<string, BackupRule>;
@@ -147,6 +148,11 @@ export function isCopied(path: string, kind: BackupKind): boolean {
   if (top !== CLUSTER_FOLDER || deeper.length > 0) return false;
   if (file === undefined) return RULES.get(entry.replace(/\.copy$/, ""))?.backup === "file";
   return copiedFilesIn(entry, kind)?.test(file) ?? false;
+}
+
+/** Returns the files of the cluster folder that no restore writes, even from the backup of a release that took them. */
+export function unrestoredNames(): string[] {
+  return [...RULES].filter(([, { backup }]) => backup === "none").flatMap(([name]) => [name, `${name}.copy`]);
 }
 
 /** Returns the entries that hold journals. */

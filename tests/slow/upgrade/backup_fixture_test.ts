@@ -15,6 +15,7 @@ for (const { name } of Deno.readDirSync(BACKUP_FIXTURES)) {
     const dataFolder = `${folder.path}/data`;
     await admin(`backup verify ${url}`);
     await admin(`restore ${url} --data ${dataFolder} --wait 1ms --yes`);
+    assert.deepEqual([...Deno.readDirSync(`${dataFolder}/__cluster`)].filter(({ name }) => /^secret/.test(name)), []);
     if (name === "0.1.0.tar.gz") {
       const starting = serveFixture(dataFolder).then(({ broker }) => broker.stop());
       await assert.rejects(starting, /lacks the former settings.*--set restore.waived.settings=all/);
