@@ -1,6 +1,7 @@
 /**
  * A clock that notices when the wall clock is ahead of the time that has elapsed, or of the volume's clock. Nothing tells
- * a wrong clock from one that was just corrected, so the earlier reading decides what expires, until a restart.
+ * a wrong clock from one that was just corrected, not even the timestamps of clients, which may share it. So the earlier
+ * reading decides what expires, until a restart. New records age regardless; see `storage/log/retention.ts`.
  */
 
 import type { Clock } from "./clock.ts";
@@ -44,8 +45,8 @@ export class GuardedClock implements Clock {
     const leadMs = this.leadMs();
     if (leadMs < NOTABLE_LEAD_MS) return [];
     return [
-      `the clock is ${(leadMs / 3_600_000).toFixed(1)} hours ahead of ${this.#reference}, and retention goes by the ` +
-      "earlier time; correct the clock that is wrong, and restart the broker if this message stays",
+      `the clock is ${(leadMs / 3_600_000).toFixed(1)} hours ahead of ${this.#reference}, so older data expires that ` +
+      "much later; if a clock is wrong, correct it; if this machine has only slept, nothing needs to be done",
     ];
   }
 }

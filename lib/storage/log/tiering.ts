@@ -21,7 +21,7 @@ import { isTiered } from "./log_config.ts";
 import { LogState } from "./log_state.ts";
 import { LogSync } from "./log_sync.ts";
 import { deleteRecords, type TrimOperations } from "./log_trim.ts";
-import { retentionTimeOf } from "./retention.ts";
+import { ageOf } from "./retention.ts";
 import { SegmentIndexing } from "./segment_indexing.ts";
 
 /** A partition's segments in the latest backup. Every method throws `DiskError`. */
@@ -113,10 +113,9 @@ async function offloadDue(parts: SegmentChangeParts, copies: SegmentCopies, opti
   const isShort = !await options.hasFreeSpace(0);
   for (const segment of local) {
     const { localRetentionBytes, localRetentionMs } = state.config;
-    const nowMs = state.clock.wallMs();
     localBytes -= segment.sizeBytes;
     const isDue = (localRetentionBytes >= 0 && localBytes >= localRetentionBytes) ||
-      (localRetentionMs >= 0 && nowMs - (await retentionTimeOf(segment, parts, nowMs)).newestMs > localRetentionMs);
+      (localRetentionMs >= 0 && (await ageOf(segment, parts)).ageMs > localRetentionMs);
     // A volume that is short of space cannot wait until the whole segment is due. Moving it early loses nothing.
     if (!isDue && !(isShort && await isPartlyDue(parts, segment, localBytes))) return;
     if (segment === state.active) return await parts.roll();

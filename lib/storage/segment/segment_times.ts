@@ -18,6 +18,7 @@ export class SegmentTimes implements VerifiedTimes {
   #known = { maxTimestamp: -1, hasUntimedBatches: false, hasWrongTimestamps: false };
   #evidence: "index" | "headers" | "records" = "index";
   #appendedMs = -1;
+  #appendedMonotonicMs = Infinity;
 
   /** The most reliable source that has confirmed `maxTimestamp`. Only `records` is enough to delete by age. */
   get evidence(): "index" | "headers" | "records" {
@@ -37,12 +38,18 @@ export class SegmentTimes implements VerifiedTimes {
     return this.#appendedMs;
   }
 
+  /** Returns how long ago this leader last appended; 0 if it never has. No jump of the wall clock changes that. */
+  unwrittenForMs(monotonicMs: number): number {
+    return Math.max(0, monotonicMs - this.#appendedMonotonicMs);
+  }
+
   /** Notes a validated batch that is appended at `position`. */
-  appended(position: number, timestamp: number, nowMs: number): void {
+  appended(position: number, timestamp: number, nowMs: number, monotonicMs: number): void {
     if (position === 0) this.firstTimestamp = timestamp;
     if (timestamp < 0) this.#known.hasUntimedBatches = true;
     this.#known.maxTimestamp = Math.max(this.#known.maxTimestamp, timestamp);
     this.#appendedMs = nowMs;
+    this.#appendedMonotonicMs = monotonicMs;
   }
 
   /** Notes the largest timestamp of the time index. */

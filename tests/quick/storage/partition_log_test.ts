@@ -172,6 +172,16 @@ storageTest("A log whose records have no timestamps rolls by the clock", async (
   await log.relinquish();
 });
 
+storageTest("A LogAppendTime log rolls by the broker's clock, whatever the producer's says", async (bench) => {
+  const log = await bench.takeOver(1, { segmentMs: 1_000, messageTimestampType: "LogAppendTime" });
+  const startMs = bench.clock.wallMs();
+  for (const [afterMs, timestamp] of [[0, 1000 * startMs], [1_000, 1000 * startMs], [1_001, 5]]) {
+    await produce(log, batchOf(1, { timestamp }), startMs + afterMs);
+  }
+  assert.deepEqual(log.segmentBaseOffsets(), [0, 2]);
+  await log.relinquish();
+});
+
 storageTest("A log rolls when an index is full", async (bench) => {
   const log = await bench.takeOver(1, { indexIntervalBytes: 1, segmentIndexBytes: 24 });
   // Three entries of the offset index fit; the first batch of a segment has none.
