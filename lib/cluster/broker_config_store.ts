@@ -122,7 +122,7 @@ export class ConfigStore {
    * @throws {KafkaError} @throws {DiskError}
    */
   async recordStatic(readOthers: () => Promise<ClusterSettings[]>): Promise<void> {
-    if (Object.keys(startedWith(this.config)).length === 0) return;
+    if (Object.keys({ ...this.#recorded, ...startedWith(this.config) }).length === 0) return;
     const others = await readOthers();
     const agreed = () => agreedSettings(this.#recorded, this.config, others);
     if (Object.entries(agreed()).every(([name, text]) => this.#recorded[name] === text)) return;

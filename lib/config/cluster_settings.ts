@@ -1,6 +1,7 @@
 /**
  * The static settings that decide the fate of records. Partitions move between brokers, so these settings belong to the
- * cluster: the volume records them, and a broker that is not given one inherits it. Pure.
+ * cluster: the volume records them, and a broker that is not given one inherits it, unless it would keep as much
+ * without. So a forgotten flag deletes nothing, and a trial's short retention ends with its flag. Pure.
  *
  * Where brokers differ, the value that keeps the most holds for all. A longer retention therefore takes effect as soon
  * as one broker starts with it, and a shorter one when every running broker has.
@@ -50,13 +51,26 @@ const RULES = new Map<BrokerSettingName, Safer | null>([
   ["backup.increment.retention.ms", larger],
 ]);
 
-/** Returns the recorded settings that are not given under any of their names. */
+/**
+ * Returns the recorded settings that a broker inherits, of those that it is not given under any of their names.
+ * @param restored the values that take the place of the defaults in a cluster that was restored from a backup
+ */
 export function missingSettings(
   recorded: ClusterSettings,
   isGiven: (name: string) => boolean,
+  restored: readonly (readonly [name: string, text: string])[],
 ): [name: string, text: string][] {
-  return [...valuesOf(recorded).keys()].filter((name) => !namesOf(name).some(isGiven))
-    .map((name) => [name, recorded[name]]);
+  const names = new Set(RULES.keys().flatMap(namesOf));
+  const defaults = BrokerConfig.of(Object.fromEntries(restored.filter(([name]) => names.has(name))));
+  return [...valuesOf(recorded)]
+    .filter(([name, value]) => !namesOf(name).some(isGiven) && !keepsAsMuch(name, staticValue(name, defaults), value))
+    .map(([name]) => [name, recorded[name]]);
+}
+
+/** Returns whether `value` keeps all that `other` does. False for a setting whose values have no order. */
+function keepsAsMuch(name: BrokerSettingName, value: SettingValue, other: SettingValue): boolean {
+  const safer = RULES.get(name);
+  return Boolean(safer && textOf(name, safer(value, other)) === textOf(name, value));
 }
 
 /** Returns the settings that a broker was started with, whether they were given or inherited. */
@@ -79,6 +93,10 @@ export function agreedSettings(
   const own = startedWith(config);
   const theirs = others.map(valuesOf);
   const agreed = { ...recorded, ...own };
+  for (const [name, value] of valuesOf(recorded)) {
+    const usual = staticValue(name, BrokerConfig.of());
+    if (!(name in own) && keepsAsMuch(name, usual, value)) agreed[name] = textOf(name, usual)!;
+  }
   for (const [name, value] of valuesOf(own)) {
     const safer = RULES.get(name);
     if (!safer) continue;
@@ -98,9 +116,8 @@ export function loweredSettings(
   const values = valuesOf(agreed);
   const isLowered = ([name, former]: [BrokerSettingName, SettingValue]) => {
     if (name === "backup.url") return hasBackups(recorded) && !hasBackups(agreed);
-    const safer = RULES.get(name);
     const value = values.get(name);
-    return safer && value !== undefined && textOf(name, safer(value, former)) !== textOf(name, value);
+    return RULES.get(name) && value !== undefined && !keepsAsMuch(name, value, former);
   };
   return [...valuesOf(recorded)].filter(isLowered)
     .map(([setting]) => ({ setting, from: recorded[setting], to: agreed[setting] }));

@@ -109,7 +109,7 @@ export async function readInheritance(disk: ReadOnlyDisk, dataFolder: string): P
  */
 export async function inheritAsController(setup: Setup): Promise<BrokerConfig> {
   const inheritance = await readInheritance(setup.disk, dataFoldersOf(setup.config)[0]);
-  const config = await withRecorded(setup);
+  const config = await withRecorded(setup, inheritance);
   return inheritance ? withInherited({ ...setup, config }, inheritance) : config;
 }
 
@@ -121,7 +121,7 @@ export async function inheritAsController(setup: Setup): Promise<BrokerConfig> {
 export async function inheritAsBroker(setup: Setup): Promise<BrokerConfig> {
   const [dataFolder] = dataFoldersOf(setup.config);
   const inheritance = await readInheritance(setup.disk, dataFolder);
-  const own = await withRecorded(setup);
+  const own = await withRecorded(setup, inheritance);
   if (inheritance === null) return own;
   const { settings } = inheritance;
   const config = withInherited({ ...setup, config: own }, inheritance);
@@ -157,9 +157,11 @@ export function reportRecorded(logger: Logger, settings: readonly [name: string,
   if (settings.length > 0) logger.info("settings inherited from the cluster", Object.fromEntries(settings));
 }
 
-async function withRecorded({ disk, logger, config }: Setup): Promise<BrokerConfig> {
+async function withRecorded({ disk, logger, config }: Setup, inheritance: Inheritance | null): Promise<BrokerConfig> {
   const given = givenTexts(config);
-  const missing = missingSettings(await recordedSettings(disk, dataFoldersOf(config)[0]), (name) => given.has(name));
+  const restored = inheritance?.settings ? inheritedValues(inheritance.settings, given) : [];
+  const recorded = await recordedSettings(disk, dataFoldersOf(config)[0]);
+  const missing = missingSettings(recorded, (name) => given.has(name), restored);
   reportRecorded(logger, missing);
   return missing.length === 0 ? config : config.with(Object.fromEntries(missing));
 }

@@ -109,6 +109,25 @@ Deno.test("A restart without the retention keeps the records, and one with a sho
   assert.equal(await recordsLeft(node), 0);
 });
 
+for (const trial of [{ "log.retention.ms": 3000 }, { "log.retention.minutes": 1 }, { "log.retention.bytes": 1 }]) {
+  Deno.test(`A trial with ${JSON.stringify(trial)} ends with its flag`, async () => {
+    using folder = temporaryFolder();
+    await (await start(folder.path, 0, trial))[Symbol.asyncDispose]();
+    await using node = await start(folder.path, 0);
+    await fill(node, DAY_MS);
+    assert.equal(await recordsLeft(node), 4);
+  });
+}
+
+Deno.test("A broker with a short retention deletes nothing that a second one keeps by default", async () => {
+  using folder = temporaryFolder();
+  await using first = await start(folder.path, 0, { "log.retention.hours": 1 });
+  await fill(first, DAY_MS);
+  await using other = await start(folder.path, 1);
+  assert.equal(await recordsLeft(first, other), 4);
+  assert.match(first.problems(), /log.retention.ms is 604800000, and not 3600000/);
+});
+
 Deno.test("A shorter retention takes effect when the last broker restarts with it", async () => {
   using folder = temporaryFolder();
   await using cleanup = new AsyncDisposableStack();
@@ -177,6 +196,25 @@ Deno.test("A jump of the clock expires no records, but the machine's sleep count
   Object.assign(skew, { ms: 0, sleptMs: 8 * DAY_MS });
   assert.equal(await recordsLeft(node), 0);
   assert.doesNotMatch(node.problems(), /clock/);
+});
+
+Deno.test("After a virtual machine's sleep, new records expire on time, and older ones not early", async () => {
+  using folder = temporaryFolder();
+  const skew = { ms: 0, sleptMs: 0 };
+  await using node = await start(folder.path, 0, { "log.retention.hours": 1 }, skewedClock(skew));
+  await fill(node, 0);
+  skew.ms = 14 * 3_600_000;
+  await node.broker.session.confirm();
+  const wire = new WireClient(await RawClient.connect(node.port));
+  await wire.createTopic("new", { "retention.ms": "1" });
+  await wire.append("new", batchOf(["a"], { timestamp: Date.now() + skew.ms }));
+  wire.client.close();
+  await until(async () => {
+    await node.maintainLogs();
+    return node.broker.partitions.get("new", 0).openLog.logStartOffset === 1;
+  }, "the new record to expire");
+  assert.equal(await recordsLeft(node), 4);
+  assert.doesNotMatch(node.warnings(), /future/);
 });
 
 Deno.test("A broker whose clock is ahead of the volume's from its start expires nothing early", async () => {
