@@ -106,7 +106,8 @@ export class FolderTopicStore {
     });
     const topics = found.filter((topic) => topic !== null);
     const deleted = await this.#listDeleted();
-    const copies = new Set(topics.filter((topic) => this.#isCopyOfDeleted(topic, deleted)));
+    const copies = new Set(topics.filter(({ topicId }) => deleted.has(topicId)));
+    await mapLimited([...copies], SCANNED_AT_ONCE, (topic) => this.#isCopyOfDeleted(topic, deleted));
     for (const alike of Map.groupBy(topics, ({ topicId }) => topicId).values()) {
       if (alike.length === 1) continue;
       const assigned = (await readAssigned(disk, dataFolder))?.topics ?? [];
@@ -118,7 +119,7 @@ export class FolderTopicStore {
 
   /** Returns whether a folder is a copy of, or a link to, the folder of `original`, which has the same topic id. */
   async isCopy(topic: TopicIdentity, original: TopicIdentity | undefined): Promise<boolean> {
-    if (original === undefined) return this.#isCopyOfDeleted(topic, await this.#listDeleted());
+    if (original === undefined) return await this.#isCopyOfDeleted(topic, await this.#listDeleted());
     const { name } = topic;
     if (original.name === name || !await this.isPresent(original)) return false;
     this.#ignore(name, `it has the id of topic ${original.name}`);
@@ -126,9 +127,12 @@ export class FolderTopicStore {
   }
 
   /** A deleted topic keeps its id until its files are gone, because other data folders name its partitions by that id. */
-  #isCopyOfDeleted({ name, topicId }: TopicIdentity, deleted: ReadonlySet<string>): boolean {
+  async #isCopyOfDeleted({ name, topicId }: TopicIdentity, deleted: ReadonlySet<string>): Promise<boolean> {
     if (!deleted.has(topicId)) return false;
-    this.#ignore(name, "it has the id of a deleted topic");
+    if (this.#ignored.has(name)) return true;
+    // The topic may have been deleted since its folder was read. Only a folder that is still there is worth a warning.
+    const found = await this.peekTopic(name, "current").catch(ignoreDiskError);
+    if (found !== "no id" && found?.topicId === topicId) this.#ignore(name, "it has the id of a deleted topic");
     return true;
   }
 

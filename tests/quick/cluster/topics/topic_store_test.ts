@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { cpSync } from "node:fs";
 import { silentLogger } from "../../../../lib/base/observability/logger.ts";
 import type { StoredTopic } from "../../../../lib/cluster/topics/topic_files.ts";
 import { type Disk, DiskError } from "../../../../lib/volume/disk/disk.ts";
@@ -188,5 +189,23 @@ storageTest(
     await second.deletion.finishDeletion("t");
     await Promise.all([first.leftovers.settled(), second.leftovers.settled()]);
     assert.deepEqual((await storeOn(bench).scan()).map(({ topicId }) => topicId), [ids[1]]);
+  },
+);
+
+storageTest(
+  "A topic that is deleted during a scan is left out without a warning, unlike a copy of it",
+  async (bench) => {
+    const messages: string[] = [];
+    await storeOn(bench).createTopic(topic("t"));
+    const store = storeOn(bench, messages);
+    bench.hooked.hook = (operation, path) => {
+      if (operation !== "list" || !path.endsWith("/.deleted")) return;
+      bench.hooked.hook = () => {};
+      Deno.renameSync(bench.path("t"), bench.path(`.deleted/t-${ids[0]}`));
+    };
+    assert.deepEqual([await store.scan(), messages], [[], []]);
+    cpSync(bench.path(`.deleted/t-${ids[0]}`), bench.path("t"), { recursive: true });
+    assert.deepEqual(await store.scan(), []);
+    assert.match(messages.join(), /it has the id of a deleted topic/);
   },
 );
