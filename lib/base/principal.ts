@@ -12,6 +12,8 @@ export interface Principal {
   readonly byToken: boolean;
   /** The browser's address, if a console acts for the user. Replaces the connection's address. */
   readonly clientHost?: string;
+  /** Who runs a command that has authenticated with the brokers' secret, by that command's own word. */
+  readonly osUser?: string;
 }
 
 /** Creates the principal of a user. */

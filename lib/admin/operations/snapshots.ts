@@ -86,8 +86,10 @@ export async function listDeletedTopics(client: ClusterClient) {
 
 export function deletedTopicLines(all: Awaited<ReturnType<typeof listDeletedTopics>>): string[] {
   return tableLines(
-    ["TOPIC", "#PARTITIONS", "DELETED", "KEPT UNTIL", "ID"],
-    all.map((one) => [one.name, one.partitionCount, timeText(one.deletedMs), timeText(one.expiresMs), one.topicId]),
+    ["TOPIC", "#PARTITIONS", "DELETED", "KEPT UNTIL", "ID", "DELETED BY"],
+    all.map((
+      one,
+    ) => [one.name, one.partitionCount, timeText(one.deletedMs), timeText(one.expiresMs), one.topicId, one.deletedBy]),
   );
 }
 

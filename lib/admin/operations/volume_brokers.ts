@@ -11,7 +11,7 @@ import { connectInterBroker } from "../../network/client/transport.ts";
 import { storedBrokerLogin } from "../../security/authentication/cluster_secret.ts";
 import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import { JsonFile } from "../../volume/disk/json_file.ts";
-import { machineIdentity } from "../../volume/disk/machine.ts";
+import { machineIdentity, osUser } from "../../volume/disk/machine.ts";
 import { realDisk } from "../../volume/disk/real_disk.ts";
 
 /**
@@ -35,7 +35,7 @@ export async function brokersOfVolume(
   if (bootstrap.length === 0) return null;
   const { interBroker } = bootstrap[0];
   if (interBroker === "plain" && !own[0].security?.length) return { bootstrap };
-  const logIn = await storedBrokerLogin(realDisk, dataFolder);
+  const logIn = await storedBrokerLogin(realDisk, dataFolder, osUser());
   const connect: Connect = async (address, signal) => {
     const { socket, serverCertificate } = await connectInterBroker({ ...address, interBroker, caCerts }, signal);
     return {

@@ -38,6 +38,11 @@ export interface Actor {
   readonly listener?: { readonly name: string };
 }
 
+/** Returns a text such as `User:alice at 10.0.0.7`, or `Broker:kaas (anna) at 127.0.0.1` for a command with the secret. */
+export function actorText({ principal, clientHost }: Required<Pick<Actor, "principal" | "clientHost">>): string {
+  return `${principal.id}${principal.osUser ? ` (${principal.osUser})` : ""} at ${clientHost}`;
+}
+
 interface Window {
   readonly kind: Kind;
   readonly timer: Timer;
@@ -114,7 +119,8 @@ export class Audit {
     }
     window.written++;
     counts.written++;
-    const source = { principal: principal?.id, client: clientHost, listener: listener?.name, clientId };
+    const who = { principal: principal?.id, osUser: principal?.osUser };
+    const source = { ...who, client: clientHost, listener: listener?.name, clientId };
     const fields = Object.entries({ audit: kind, ...source, ...details, rule: rule?.() })
       .map(([key, value]) => [key, shortened(value)]);
     this.#logger[kind === "denial" ? "warn" : "info"](message, Object.fromEntries(fields));

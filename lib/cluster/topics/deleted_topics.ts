@@ -1,7 +1,7 @@
 /**
  * The state needed to undelete a topic. A folder in `DATA/.deleted/` is kept while it has a recent deletion record.
  *
- *     <topic>-<topic id>/.deletion.json               the topic, and when it was deleted
+ *     <topic>-<topic id>/.deletion.json               the topic, and when and by whom it was deleted
  *     <topic>-<topic id>/.offsets-<id>.json           its groups' offsets, saved before a coordinator drops them
  *     <topic>-<topic id>/.commit-<producer id>        empty, or `.abort-`: how a transaction ended after the deletion
  *
@@ -31,8 +31,10 @@ export const topicDefinition = z.object({
 });
 export type TopicDefinition = z.infer<typeof topicDefinition>;
 
-const deletion = topicDefinition.extend({ deletedMs: z.number() });
+const deletion = topicDefinition.extend({ deletedMs: z.number(), deletedBy: z.string().optional() });
 export type DeletedTopic = z.infer<typeof deletion>;
+/** What is recorded of a topic that is about to be deleted. */
+export type DoomedTopic = Omit<DeletedTopic, "deletedMs">;
 
 /** A group's committed offset in a partition of some topic. */
 export interface GroupOffset {
@@ -69,7 +71,7 @@ export class DeletedTopics {
   }
 
   /** Writes the record into the folder of a topic that is about to be deleted. */
-  record(folder: string, topic: TopicDefinition): Promise<void> {
+  record(folder: string, topic: DoomedTopic): Promise<void> {
     const { disk, clock } = this.options;
     return recordIn(disk, folder).write(unfenced(disk), { ...topic, deletedMs: clock.wallMs() });
   }

@@ -10,7 +10,7 @@ import { DELETED_FOLDER } from "../../volume/layout.ts";
 import type { ChangeFence } from "../../volume/state/change_lock.ts";
 import { Witness } from "../../volume/state/witness.ts";
 import { backedUpOffsetsFile } from "./backed_up_offsets.ts";
-import { deletedFolderName, type DeletedTopics, type TopicDefinition } from "./deleted_topics.ts";
+import { deletedFolderName, type DeletedTopics, type DoomedTopic } from "./deleted_topics.ts";
 import {
   DELETING_NAME,
   idFile,
@@ -62,7 +62,7 @@ export class TopicDeletion {
    */
   async deleteTopic(
     fence: ChangeFence,
-    topic: TopicIdentity | TopicDefinition,
+    topic: TopicIdentity | DoomedTopic,
     isClosed: () => Promise<void> = () => Promise.resolve(),
   ): Promise<void> {
     const { disk, dataFolder } = this.options;

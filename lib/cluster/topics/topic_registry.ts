@@ -463,7 +463,7 @@ export class Topics {
         if (content?.replaces !== undefined) {
           await this.#reloadLocked(fence, name);
           const present = this.#byId.get(content.replaces);
-          if (present !== undefined) await this.#delete(fence, present);
+          if (present !== undefined) await this.#delete(fence, present, "a restore or undelete");
           if (present !== undefined && this.#options.store.deletion.isDeleting(name)) return "still open";
         }
         const taken = await this.#refusalIfTaken(fence, name);
@@ -503,12 +503,14 @@ export class Topics {
       (isTaken ? folderTaken(name, entries.map((entry) => entry.name)) : null);
   }
 
-  /** Deletes the topic with this id, if it still exists. Resolves when its name is free. */
-  delete(topic: Topic, timeoutMs?: number): Promise<Refusal | null> {
+  /** Deletes the topic with this id, if it still exists. Resolves when its name is free. @param by for people to read */
+  delete(topic: Topic, timeoutMs?: number, by?: string): Promise<Refusal | null> {
     return this.#request(topic.name, timeoutMs, async (leftMs) => {
       const together = Promise.withResolvers<void>();
       const refusal = await this.#removed
-        .after(() => this.#change(topic, leftMs(), (fence, present) => this.#delete(fence, present, together.promise)))
+        .after(() =>
+          this.#change(topic, leftMs(), (fence, present) => this.#delete(fence, present, by, together.promise))
+        )
         .finally(together.resolve);
       if (refusal !== null) return refusal;
       await this.#notify((listener) => listener.nameFreed?.(topic.name, leftMs()));
@@ -519,7 +521,7 @@ export class Topics {
   }
 
   /** @param mayReport resolves when the controller is to hear of the deletion */
-  async #delete(fence: ChangeFence, present: Topic, mayReport = Promise.resolve()): Promise<null> {
+  async #delete(fence: ChangeFence, present: Topic, deletedBy?: string, mayReport = Promise.resolve()): Promise<null> {
     const { store, closedEverywhere } = this.#options;
     this.#unregister(present);
     this.#inDoubt.add(present.name);
@@ -527,7 +529,7 @@ export class Topics {
       await this.#retire("topicClosing", present);
       await store.deletion.deleteTopic(
         fence,
-        definitionOf(present),
+        { ...definitionOf(present), deletedBy },
         () => mayReport.then(() => closedEverywhere?.(present)),
       );
     } catch (error) {

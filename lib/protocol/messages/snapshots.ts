@@ -71,7 +71,15 @@ export const listDeletedTopicsRequest = request(914, "ListDeletedTopics", {});
 export const listDeletedTopicsResponse = response(914, "ListDeletedTopics", {
   /** Oldest first. */
   topics: array(
-    struct({ name: string(), topicId: uuid(), partitionCount: int32(), deletedMs: int64(), expiresMs: int64() }),
+    struct({
+      name: string(),
+      topicId: uuid(),
+      partitionCount: int32(),
+      deletedMs: int64(),
+      expiresMs: int64(),
+      /** Null if it was not recorded. */
+      deletedBy: string().nullable(0).default(null).tagged(0, 0),
+    }),
   ),
 });
 

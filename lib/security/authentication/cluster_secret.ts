@@ -23,6 +23,9 @@ import { hmac, isSameSecret, MIN_ITERATIONS, randomText, type SaltedPassword } f
 export const BROKER_MECHANISM = "KAAS-BROKER";
 export const BROKER_SCRAM = "SCRAM-SHA-256";
 
+/** Begins a command's SCRAM name. The operating system's user follows, without spaces. */
+const COMMAND = "command:";
+
 /** On a slower volume, an authentication goes ahead with the secret that is known. */
 const REREAD_MS = 100;
 
@@ -47,10 +50,11 @@ export function impersonationCredentials(
   return { mechanism: BROKER_MECHANISM, scram: BROKER_SCRAM, user: `${clientHost} ${user}`, key };
 }
 
-/** Returns who authenticates with the secret under this SCRAM name: a broker, or the user that it acts for. */
+/** Returns who authenticates with the secret under this SCRAM name: a broker, a command, or the user that it acts for. */
 export function principalOfBrokerLogin(name: string): Principal {
   const [clientHost, ...user] = name.split(" ");
-  return user.length === 0 ? BROKER_PRINCIPAL : { ...userPrincipal(user.join(" ")), clientHost };
+  if (user.length > 0) return { ...userPrincipal(user.join(" ")), clientHost };
+  return name.startsWith(COMMAND) ? { ...BROKER_PRINCIPAL, osUser: name.slice(COMMAND.length) } : BROKER_PRINCIPAL;
 }
 
 export class ClusterSecret {
@@ -94,7 +98,7 @@ export class ClusterSecret {
 
   /** Authenticates at another broker; see {@link authenticate}. @throws {Error} */
   async logIn(exchange: SendRequest, serverCertificate: Uint8Array | null): Promise<number> {
-    return await logInAsBroker(exchange, await this.brokerKey(serverCertificate));
+    return await logInAs("broker", exchange, await this.brokerKey(serverCertificate));
   }
 
   async #readOrCreate(): Promise<Refusal | null> {
@@ -111,9 +115,14 @@ export async function healthHeader(disk: Disk, dataFolder: string): Promise<stri
 }
 
 /** Returns {@link ClusterSecret.logIn} for a command that only reads the volume; null if the secret cannot be read. */
-export async function storedBrokerLogin(disk: Disk, dataFolder: string): Promise<ClusterSecret["logIn"] | null> {
+export async function storedBrokerLogin(
+  disk: Disk,
+  dataFolder: string,
+  osUser: string,
+): Promise<ClusterSecret["logIn"] | null> {
   const key = await storedKey(disk, dataFolder, "brokers");
-  return key && ((exchange, serverCertificate) => logInAsBroker(exchange, connectionKey(key, serverCertificate)));
+  const name = COMMAND + osUser.replaceAll(" ", "_");
+  return key && ((exchange, serverCertificate) => logInAs(name, exchange, connectionKey(key, serverCertificate)));
 }
 
 async function storedKey(disk: Disk, dataFolder: string, purpose: string) {
@@ -122,6 +131,6 @@ async function storedKey(disk: Disk, dataFolder: string, purpose: string) {
   return stored && hmac(BROKER_SCRAM, stored.secret, purpose);
 }
 
-function logInAsBroker(exchange: SendRequest, key: SaltedPassword): Promise<number> {
-  return authenticate(exchange, { mechanism: BROKER_MECHANISM, scram: BROKER_SCRAM, user: "broker", key });
+function logInAs(user: string, exchange: SendRequest, key: SaltedPassword): Promise<number> {
+  return authenticate(exchange, { mechanism: BROKER_MECHANISM, scram: BROKER_SCRAM, user, key });
 }

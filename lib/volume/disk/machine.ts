@@ -9,6 +9,8 @@ import process from "node:process";
 import { systemClock, within } from "../../base/clock.ts";
 import { asDiskError } from "./system_errors.ts";
 
+const USER_VARIABLES = ["SUDO_USER", "USER", "LOGNAME", "USERNAME"];
+
 /** A free lock is acquired within this time. */
 const LOCK_TEST_TIMEOUT_MS = 20;
 /** How many locks {@link isLockFree} waits for at a time. Each wait occupies one of the few file I/O threads. */
@@ -27,6 +29,12 @@ export interface MachineIdentity {
 
 export function machineIdentity(): MachineIdentity {
   return { host: Deno.hostname(), bootMs: Date.now() - uptimeMs() };
+}
+
+/** Returns who runs this process. Under sudo, that is the person rather than the account. Containers often have no name. */
+export function osUser(): string {
+  const names = Deno.permissions.querySync({ name: "env" }).state === "granted" ? USER_VARIABLES : [];
+  return names.map((name) => Deno.env.get(name)).find(Boolean) ?? `uid=${Deno.uid()}`;
 }
 
 /** Returns the time since the machine started, including its sleep. Setting the wall clock does not change it. */

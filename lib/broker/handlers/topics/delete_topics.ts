@@ -5,6 +5,7 @@
 
 import { YieldingItems } from "../../../base/async/yielding.ts";
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../../base/errors.ts";
+import { actorText } from "../../../base/observability/audit.ts";
 import { internalTopicRefusal, unknownTopic } from "../../../cluster/topics/topic_name.ts";
 import type { Topic } from "../../../cluster/topics/topic_registry.ts";
 import { deleteTopicsRequest, deleteTopicsResponse } from "../../../protocol/messages/delete_topics.ts";
@@ -55,7 +56,7 @@ export function deleteTopicsHandler(
         const refusal = await changeWithTimeout(
           broker.clock,
           request.timeoutMs,
-          (ms) => broker.topics.delete(topic, ms).then(audit),
+          (ms) => broker.topics.delete(topic, ms, actorText(access.caller)).then(audit),
         );
         return result(topic, refusal);
       });
