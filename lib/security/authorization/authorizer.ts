@@ -119,7 +119,7 @@ export class Access {
   lacked: string | null = null;
   #denials = 0;
 
-  constructor(private readonly authorizer: Authorizer, private readonly caller: Caller, private readonly api: string) {}
+  constructor(private readonly authorizer: Authorizer, readonly caller: Caller, private readonly api: string) {}
 
   /** Rises whenever the ACLs change. */
   get version(): number {

@@ -56,7 +56,7 @@ Deno.test("Deleting a topic under load gives its producers only retriable errors
         for (const errorCode of told) assert.ok(expected.includes(errorCode), errorName(errorCode));
       }
       assert.deepEqual([...await other], [ErrorCode.NONE]);
-      assert.deepEqual(lines, []);
+      assert.deepEqual(lines.filter((line) => !JSON.parse(line).audit), []);
     },
     {},
     { logger },

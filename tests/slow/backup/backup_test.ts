@@ -392,3 +392,21 @@ backupTest(
     assert.deepEqual(await queue.position(), [0, 1]);
   },
 );
+
+backupTest(
+  "A backup has the ACLs, but not the brokers' secret",
+  { "authorizer.class.name": "StandardAuthorizer", "super.users": "User:ANONYMOUS" },
+  async ({ wire, store }) => {
+    await admin("acls allow alice --topic t --operation Read", wire);
+    await admin("snapshots create", wire);
+    await admin("backup run", wire);
+    using drill = temporaryFolder();
+    await admin(`restore ${store.url} --data ${drill.path} --drill`);
+    const names = (folder) => pathsIn(folder, /(acls|secret)\.json$/).map((path) => path.split("/").at(-1));
+    assert.ok(names(`${wire.folder}/__cluster`).includes("secret.json"));
+    // A base backup is the upload of a snapshot.
+    for (const copy of [`${wire.folder}/.snapshots@kaas`, drill.path]) {
+      assert.deepEqual(new Set(names(copy)), new Set(["acls.json"]));
+    }
+  },
+);

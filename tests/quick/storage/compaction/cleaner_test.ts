@@ -178,8 +178,8 @@ storageTest("A jump of the clock removes no tombstone early, and shortens no lat
 storageTest("A jump of the clock does not end min.compaction.lag.ms", async (bench) => {
   const log = await bench.takeOver(1, { ...compacting, minCompactionLagMs: 10_000 });
   await put(log, "a", "a", "a");
-  bench.clock.advance(60_000);
-  Object.assign(bench.clock, { leadMs: () => 60_000 });
+  const wallMs = bench.clock.wallMs.bind(bench.clock);
+  Object.assign(bench.clock, { wallMs: () => wallMs() + 60_000, leadMs: () => 60_000 });
   await clean(log);
   assert.deepEqual(await offsetsOf(log), [0, 1, 2]);
   bench.clock.advance(10_000);
