@@ -137,6 +137,12 @@ spec:
           labels: { severity: warning }
           annotations:
             summary: "{{ $labels.consumergroup }} is {{ $value | humanizeDuration }} behind."
+        - alert: KaasConsumerNeverCommitted
+          expr: sum by (namespace, strimzi_io_cluster, consumergroup) (kaas_consumergroup_uncommitted) > 0
+          for: 30m
+          labels: { severity: info }
+          annotations:
+            summary: "{{ $labels.consumergroup }} has never committed in a partition with records, and may be blocked."
         - alert: KaasMetricsOmitted
           expr: kaas_metrics_omitted > 0
           for: 1h

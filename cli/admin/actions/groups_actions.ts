@@ -1,7 +1,7 @@
 /** Implements `kaas groups` except for `reset-offsets`. */
 
 import { planGroupDeletion } from "../../../lib/admin/operations/changes/groups.ts";
-import { measuredPositions, progressOf, totalLag } from "../../../lib/admin/operations/group_progress.ts";
+import { measuredPositions, verdictOf } from "../../../lib/admin/operations/group_progress.ts";
 import { type GroupReport, groupReport } from "../../../lib/admin/operations/group_report.ts";
 import { groupTypes, isShareGroup, listGroups } from "../../../lib/admin/operations/groups.ts";
 import { type HoldCause, redrive, type RedriveReport } from "../../../lib/admin/operations/queues/redrive.ts";
@@ -45,9 +45,7 @@ export async function list(
       (type === undefined || group.type === type) && (states?.includes(group.state.toLowerCase()) ?? true)
     );
     const positions = await measuredPositions(client, groups);
-    const measured = groups.map((group, at) => (
-      { ...group, ...totalLag(positions[at]), progress: progressOf(group.state, positions[at]) }
-    ));
+    const measured = groups.map((group, at) => ({ ...group, ...verdictOf(group.state, positions[at]) }));
     printResult(context, options, measured, (groups) =>
       table(
         ["GROUP", "TYPE", "PROTOCOL", "STATE", "#COORDINATOR", "#LAG", "#SECONDS", "PROGRESS"],
@@ -77,7 +75,7 @@ function reportText(report: GroupReport): string {
   const { groupId, type, state, assignor, members, offsets, progress } = report;
   const head = printable(`${groupId}: ${type} group, ${state}${assignor === "" ? "" : `, assignor ${assignor}`}, `) +
     `${counted(members.length, "member")}, lag ${report.totalLag}${
-      report.totalLag > 0 && progress ? `, ${progress}` : ""
+      progress === "no commit" || (report.totalLag > 0 && progress) ? `, ${progress}` : ""
     }\n`;
   const memberTable = members.length === 0 ? "" : table(
     ["MEMBER", "INSTANCE", "CLIENT", "HOST", "PARTITIONS", ...type === "streams" ? ["TASKS", "STANDBY"] : []],
@@ -112,7 +110,14 @@ function reportText(report: GroupReport): string {
       ...type === "share" ? backlogCells(one) : [one.stillSeconds?.toFixed(1) ?? null, one.memberId],
     ]),
   );
-  return [head, memberTable, offsetTable].filter((part) => part !== "").join("\n");
+  const unread = new Set(offsets.filter(({ standing }) => standing === "unread").map(({ topic }) => topic));
+  const notes = Array.from(
+    unread,
+    (topic) =>
+      `The group no longer reads ${topic}, so that lag does not count. To remove it: ` +
+      printable(`kaas groups delete-offsets ${shellWord(groupId)} --topic ${topic}`) + "\n",
+  );
+  return [head, memberTable, offsetTable, notes.join("")].filter((part) => part !== "").join("\n");
 }
 
 const BACKLOG_TITLES = ["#WAITING", "#DELAYED", "#DEAD", "#LOCKED", "LOCKED BY"];

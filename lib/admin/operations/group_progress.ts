@@ -1,13 +1,15 @@
 /** Tells how far groups are behind, and whether they are getting anywhere. */
 
 import { mapLimited } from "../../base/async/map_limited.ts";
+import { ErrorCode } from "../../base/errors.ts";
 import type { Int64 } from "../../base/int64.ts";
 import type { TopicPartition } from "../../base/topic_partition.ts";
+import { BrokerRefusal, isDenial } from "../../network/client/broker_refusal.ts";
 import type { ClusterClient } from "../../network/client/cluster_client.ts";
 import { partitionKey } from "../../partition_state.ts";
-import { committedOffsets, type ListedGroup } from "./groups.ts";
+import { committedOffsets, type DescribedGroup, describeGroup, type ListedGroup } from "./groups.ts";
 import { type SharePosition, sharePositions } from "./queues/share_offsets.ts";
-import { brokerStatus, nullIfUnreachable, type PartitionUsage, probePartitions } from "./status.ts";
+import { type BrokerStatus, brokerStatus, nullIfUnreachable, type PartitionUsage, probePartitions } from "./status.ts";
 import { sumIfKnown } from "./topic_usage.ts";
 
 /** Longer than any common interval between commits: Kafka Streams has 30 s, and Kafka Connect 60 s. */
@@ -19,8 +21,10 @@ const ASKED_AT_ONCE = 16;
  * - `slow`: records have waited for long, though the offsets move.
  * - `stuck`: a record has waited for long, and the offset before it does not move.
  * - `stopped`: the same in a group without members.
+ * - `no commit`: a member has a partition with records, and the group has never committed there. Nothing tells whether
+ *   the member is blocked, or has begun at the end.
  */
-export type Progress = "caught up" | "behind" | "slow" | "stuck" | "stopped";
+export type Progress = "caught up" | "behind" | "slow" | "stuck" | "stopped" | "no commit";
 
 /** Unknown values are null. */
 export interface Lag {
@@ -31,20 +35,27 @@ export interface Lag {
   readonly stillSeconds: number | null;
 }
 
-type Position = TopicPartition & { readonly offset: Int64 } & Partial<Pick<SharePosition, "lag" | "backlog">>;
-export type MeasuredPosition = Omit<Position, "lag"> & PartitionUsage & Lag;
-type Group = Pick<ListedGroup, "groupId" | "type">;
+/**
+ * - `committed`: the group has an offset in the partition.
+ * - `uncommitted`: the partition is assigned, but has no offset. Its lag counts from the log start, where the member may
+ *   not have begun.
+ * - `unread`: the group has an offset, but its members now read only other topics.
+ */
+export type Standing = "committed" | "uncommitted" | "unread";
 
-/** Returns each group's offsets with their lag. @throws {BrokerRefusal | CommandFailure} */
+type Position =
+  & TopicPartition
+  & { readonly offset: Int64; readonly standing: Standing }
+  & Partial<Pick<SharePosition, "lag" | "backlog">>;
+export type MeasuredPosition = Omit<Position, "lag"> & PartitionUsage & Lag;
+type Group = Pick<ListedGroup, "groupId" | "type" | "state"> & Partial<Pick<DescribedGroup, "members">>;
+
+/** Returns where each group stands in the partitions that it has an offset in, or is assigned. @throws {BrokerRefusal | CommandFailure} */
 export async function measuredPositions(
   client: ClusterClient,
   groups: readonly Group[],
 ): Promise<MeasuredPosition[][]> {
-  const positions: Position[][] = await mapLimited(
-    groups,
-    ASKED_AT_ONCE,
-    ({ groupId, type }): Promise<Position[]> => (type === "share" ? sharePositions : committedOffsets)(client, groupId),
-  );
+  const positions = await mapLimited(groups, ASKED_AT_ONCE, (group) => positionsOf(client, group));
   const probed = (await probePartitions(client, positions.flat())).values();
   const lags = positions.map((own) =>
     own.map((one) => {
@@ -62,10 +73,38 @@ export async function measuredPositions(
   );
 }
 
-/** Returns the seconds by group and partition. Only a group's coordinator answers for it. */
+async function positionsOf(client: ClusterClient, group: Group): Promise<Position[]> {
+  const { groupId, type, state } = group;
+  const offsets = await (type === "share" ? sharePositions : committedOffsets)(client, groupId);
+  const members = group.members ?? (state === "Empty" ? [] : await membersOf(client, groupId));
+  const assigned = new Map(members.flatMap(({ partitions }) => partitions).map((one) => [partitionKey(one), one]));
+  const topics = new Set(assigned.values().map(({ topic }) => topic));
+  // During a rebalance, a topic may be without a member for a moment.
+  const isUnread = ({ topic }: TopicPartition): boolean => state === "Stable" && topics.size > 0 && !topics.has(topic);
+  for (const one of offsets) assigned.delete(partitionKey(one));
+  return [
+    ...offsets.map((one): Position => ({ ...one, standing: isUnread(one) ? "unread" : "committed" })),
+    ...assigned.values().map((one): Position => ({ ...one, offset: 0, standing: "uncommitted" })),
+  ];
+}
+
+/** Returns none for a group that has been deleted since it was listed, or reads a topic that the caller may not describe. */
+function membersOf(client: ClusterClient, groupId: string): Promise<DescribedGroup["members"]> {
+  return describeGroup(client, groupId).then(({ members }) => members, (error) => {
+    if (error instanceof BrokerRefusal && (error.code === ErrorCode.GROUP_ID_NOT_FOUND || isDenial(error))) return [];
+    throw error;
+  });
+}
+
+/** Only a group's coordinator answers for it. */
 async function stillSecondsOf(client: ClusterClient, stillOf: string[]): Promise<Map<string, Map<string, number>>> {
   const nodeIds = stillOf.length === 0 ? [] : await client.nodeIds();
   const statuses = await Promise.all(nodeIds.map((id) => nullIfUnreachable(brokerStatus(client, id, { stillOf }))));
+  return stillSecondsIn(statuses);
+}
+
+/** Returns for how long offsets have not moved, by group and partition. */
+export function stillSecondsIn(statuses: readonly (BrokerStatus | null)[]): Map<string, Map<string, number>> {
   return new Map(
     statuses.flatMap((status) => status?.still ?? []).map((
       { groupId, partitions },
@@ -81,6 +120,20 @@ export function totalLag(partitions: readonly Omit<Lag, "stillSeconds">[]): Omit
   const lag = sumIfKnown(partitions.map(({ lag }) => lag));
   const times = partitions.map(({ lagSeconds }) => lagSeconds);
   return { lag, lagSeconds: sumIfKnown(times) === null ? null : (times as number[]).reduce((a, b) => Math.max(a, b)) };
+}
+
+/** Sums up a group from the partitions that it reads. */
+export function verdictOf(
+  state: string,
+  positions: readonly (Lag & { readonly standing: Standing })[],
+): Omit<Lag, "stillSeconds"> & { readonly progress: Progress | null } {
+  const { uncertain = [], certain = [] } = Object.groupBy(
+    positions.filter(({ standing }) => standing !== "unread"),
+    ({ standing, lag, lagSeconds }) => standing === "uncommitted" && lag && lagSeconds !== 0 ? "uncertain" : "certain",
+  );
+  const progress = progressOf(state, certain);
+  const isWorse = progress === "slow" || progress === "stuck";
+  return { ...totalLag(certain), progress: uncertain.length > 0 && !isWorse ? "no commit" : progress };
 }
 
 /** Judges a group by its worst partition. Returns null if that cannot be told. */

@@ -3,15 +3,16 @@
 import type { Int64 } from "../../base/int64.ts";
 import type { TopicPartition } from "../../base/topic_partition.ts";
 import type { ClusterClient } from "../../network/client/cluster_client.ts";
-import { parsePartitionKey, partitionKey } from "../../partition_state.ts";
-import { type Lag, measuredPositions, type Progress, progressOf } from "./group_progress.ts";
+import { partitionKey } from "../../partition_state.ts";
+import { type Lag, measuredPositions, type Progress, type Standing, verdictOf } from "./group_progress.ts";
 import { type DescribedGroup, describeGroup } from "./groups.ts";
 import { existingPartitions } from "./partitions.ts";
 import type { Backlog } from "./queues/share_offsets.ts";
-import { probePartitions, withOffsets } from "./status.ts";
+import { withOffsets } from "./status.ts";
 
 /** A group's committed offset and lag in one partition. Unknown values are null. */
 interface PartitionLag extends TopicPartition, Lag {
+  readonly standing: Standing;
   readonly currentOffset: Int64 | null;
   readonly logEndOffset: number | null;
   readonly memberId: string | null;
@@ -21,6 +22,7 @@ interface PartitionLag extends TopicPartition, Lag {
 
 export interface GroupReport extends DescribedGroup {
   readonly offsets: readonly PartitionLag[];
+  /** Without the topics that the group no longer reads. */
   readonly totalLag: number;
   readonly progress: Progress | null;
 }
@@ -33,18 +35,17 @@ export async function groupReport(client: ClusterClient, groupId: string): Promi
     for (const { topic, partition } of partitions) owners.set(partitionKey({ topic, partition }), memberId);
   }
   const [positions] = await measuredPositions(client, [group]);
-  const committed = new Map(positions.map((one) => [partitionKey(one), one]));
-  const uncommitted = [...owners.keys()].flatMap((key) => committed.has(key) ? [] : parsePartitionKey(key) ?? []);
-  const probed = [...positions, ...await probePartitions(client, uncommitted)].sort(byKey);
+  const probed = positions.toSorted(byKey);
   const existing = new Set(await existingPartitions(client, probed));
   const offsets = (await withOffsets(client, probed, (one) => existing.has(one))).map((one): PartitionLag => {
-    const { topic, partition, logStartOffset, logEndOffset } = one;
-    const commit = committed.get(partitionKey(one));
+    const { topic, partition, standing, logStartOffset, logEndOffset } = one;
+    const commit = standing === "uncommitted" ? undefined : one;
     // Retention may have deleted records that the group has not read.
     const firstUnread = Math.max(Number(commit?.offset), logStartOffset ?? 0);
     return {
       topic,
       partition,
+      standing,
       currentOffset: commit?.offset ?? null,
       logEndOffset,
       lag: commit === undefined || logEndOffset === null ? null : commit.lag ?? Math.max(0, logEndOffset - firstUnread),
@@ -54,8 +55,8 @@ export async function groupReport(client: ClusterClient, groupId: string): Promi
       backlog: commit?.backlog,
     };
   });
-  const totalLag = offsets.reduce((sum, { lag }) => sum + (lag ?? 0), 0);
-  return { ...group, offsets, totalLag, progress: progressOf(group.state, positions) };
+  const totalLag = offsets.reduce((sum, { standing, lag }) => sum + (standing === "unread" ? 0 : lag ?? 0), 0);
+  return { ...group, offsets, totalLag, progress: verdictOf(group.state, positions).progress };
 }
 
 function byKey(a: TopicPartition, b: TopicPartition): number {

@@ -58,10 +58,10 @@ export interface CommittedPartitionOffset extends TopicPartition {
   readonly metadata: string;
 }
 
-/** Lists the groups of all brokers, sorted by id. */
-export async function listGroups(client: ClusterClient): Promise<ListedGroup[]> {
+/** Lists the groups of these brokers, or of all, sorted by id. */
+export async function listGroups(client: ClusterClient, nodeIds?: readonly number[]): Promise<ListedGroup[]> {
   const groups: ListedGroup[] = [];
-  for (const coordinator of await client.nodeIds()) {
+  for (const coordinator of nodeIds ?? await client.nodeIds()) {
     const reply = await client.node(coordinator, listGroupsRequest, listGroupsResponse, {
       statesFilter: [],
       typesFilter: [],

@@ -11,6 +11,7 @@ import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { belongsTo } from "../../coordinator/groups/offsets.ts";
 import type { BrokerConnections } from "../../network/client/broker_connections.ts";
+import { partitionKey } from "../../partition_state.ts";
 import { describeLagRequest, describeLagResponse, MAX_LAG_POSITIONS } from "../../protocol/messages/describe_lag.ts";
 import type { Cluster } from "../partitions/leadership/cluster_view.ts";
 import type { GroupCoordinators } from "../shards/group_coordinators.ts";
@@ -31,7 +32,10 @@ type Position = Pick<PartitionLag, "topic" | "partition" | "share"> & { readonly
 export interface MeasuredGroup {
   readonly groupId: string;
   readonly members: number;
+  /** Where the group has an offset, without the topics that its members no longer read. */
   readonly partitions: readonly PartitionLag[];
+  /** The other partitions that its members read. Their lag counts from the log start. */
+  uncommitted: readonly PartitionLag[];
   /** Covers only the topics of `partitions`, so authorization for those topics also covers the history. */
   history: readonly LagSample[];
 }
@@ -108,6 +112,11 @@ export class GroupLag {
       "Offsets whose dead letters are not written yet.",
       ({ share }) => share?.deadLetters ?? null,
     );
+    yield metricBuilders(groups.flatMap(({ uncommitted }) => uncommitted), ({ labels }) => labels).gauge(
+      "kaas_consumergroup_uncommitted",
+      "Offsets in a partition that the group's members read, but have never committed in.",
+      ({ lag, lagMs }) => lag < 0 ? null : lagMs === 0 ? 0 : lag,
+    );
     const topics = groups.flatMap(({ groupId, partitions }) =>
       Array.from(Map.groupBy(partitions, ({ topic }) => topic), ([topic, all]) => ({ groupId, topic, all }))
     );
@@ -132,7 +141,7 @@ export class GroupLag {
   async #measure(signal: AbortSignal, last: readonly MeasuredGroup[]): Promise<MeasuredGroup[]> {
     const groups = await this.#committed();
     const byLeader = Map.groupBy(
-      groups.flatMap(({ partitions }) => partitions),
+      groups.flatMap(({ partitions, uncommitted }) => [...partitions, ...uncommitted]),
       ({ topic, partition }) => this.options.cluster.leadershipOf(topic, partition)?.nodeId ?? -1,
     );
     await Promise.all(Array.from(byLeader, async ([leader, led]) => {
@@ -173,21 +182,33 @@ export class GroupLag {
         : groups.of(groupId).offsetsOf(groupId)?.all().filter((one) =>
           belongsTo(one, topics.readable.get(one.topic))
         ) ?? [];
-      const offsets = positions.filter(({ offset }) => offset >= 0);
+      const read = groups.of(groupId).topicsReadBy(groupId);
+      const offsets = positions.filter(({ topic, offset }) => offset >= 0 && (read?.has(topic) ?? true));
       if (offsets.length > room || groupId.length > MAX_GROUP_ID_LENGTH) continue;
       room -= Math.max(1, offsets.length);
-      const partitions = await items.map(offsets, ({ topic, partition, offset, share }) => ({
-        share,
-        topic,
-        partition,
-        offset: Math.min(Number(offset), Number.MAX_SAFE_INTEGER),
-        labels: new Labels({ consumergroup: groupId, topic, partition }),
-        ...UNKNOWN_LAG,
-      }));
-      taken.push({ groupId, members: groups.of(groupId).memberCount(groupId), partitions, history: [] });
+      const partitions = await items.map(offsets, (position) => unmeasured(groupId, position));
+      const members = groups.of(groupId).memberCount(groupId);
+      taken.push({ groupId, members, partitions, uncommitted: [], history: [] });
     }
+    // These get only the room that is left, so that a wide subscription displaces no group.
+    await items.map(taken, (group) => {
+      group.uncommitted = this.#uncommitted(group).take(room).toArray();
+      room -= group.uncommitted.length;
+    });
     this.omitted = all.length - taken.length;
     return taken;
+  }
+
+  *#uncommitted({ groupId, partitions }: MeasuredGroup): Generator<PartitionLag> {
+    const { groups, topics } = this.options;
+    const committed = new Set(partitions.map(partitionKey));
+    for (const topic of groups.of(groupId).topicsReadBy(groupId) ?? []) {
+      for (let partition = 0; partition < (topics.readable.get(topic)?.partitionCount ?? 0); partition++) {
+        if (!committed.has(partitionKey({ topic, partition }))) {
+          yield unmeasured(groupId, { topic, partition, offset: 0 });
+        }
+      }
+    }
   }
 
   async #startOffsets(groupId: string): Promise<Position[]> {
@@ -202,4 +223,15 @@ export class GroupLag {
     if (leader === nodeId) return await probe.lagsOf(positions);
     return (await connections.call(leader, describeLagRequest, describeLagResponse, 0, { positions }))?.results;
   }
+}
+
+function unmeasured(groupId: string, { topic, partition, offset, share }: Position): PartitionLag {
+  return {
+    share,
+    topic,
+    partition,
+    offset: Math.min(Number(offset), Number.MAX_SAFE_INTEGER),
+    labels: new Labels({ consumergroup: groupId, topic, partition }),
+    ...UNKNOWN_LAG,
+  };
 }

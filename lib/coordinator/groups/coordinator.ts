@@ -53,7 +53,7 @@ import {
 import type { TopicView } from "./membership/topic_view.ts";
 import { membershipRemovals } from "./membership_store.ts";
 import { combineChanges } from "./offset_ledger.ts";
-import { hasMembers } from "./offset_retention.ts";
+import { hasMembers, subscriptionsOf } from "./offset_retention.ts";
 import { type ShareHeartbeat, shareHeartbeatProblem } from "./share/share_group.ts";
 import { ShareTopics } from "./share_topics.ts";
 import {
@@ -452,6 +452,13 @@ export class GroupCoordinator {
   /** Returns the number of members; 0 for an unknown group. */
   memberCount(groupId: string): number {
     return this.#registry.active(groupId)?.group.members.size ?? 0;
+  }
+
+  /** Returns the topics that a group's members read; null if it has none, or their protocol does not tell. */
+  topicsReadBy(groupId: string): ReadonlySet<string> | null {
+    const group = this.#registry.active(groupId)?.group;
+    const topics = group && subscriptionsOf(group);
+    return topics === undefined || topics === "all" || topics.size === 0 ? null : topics;
   }
 
   /** Describes a classic group; undefined if there is none. Call only while {@link availability} is NONE. */

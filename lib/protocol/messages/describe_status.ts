@@ -16,7 +16,7 @@ export const describeStatusRequest = message(
     includeSizes: bool().default(false),
     /** The group whose `lagHistory` is wanted. */
     historyOf: string().nullable(0).default(null).tagged(0, 0),
-    /** The groups that `still` is wanted for. */
+    /** The groups that `still` is wanted for, besides those that lag in `groups`. */
     stillOf: array(string()).tagged(1, 0),
   },
 );
@@ -69,6 +69,8 @@ export const describeStatusResponse = message(
         /** The age of the oldest record that the group has not consumed; 0 if there is none. */
         lagMs: int64(),
       })),
+      /** The partitions that members read, but have never committed in. Their lag counts from the log start. */
+      uncommitted: array(struct({ topic: string(), partition: int32(), lag: int64(), lagMs: int64() })).tagged(0, 0),
     })),
     /** Oldest first. Only from the coordinator, and only for a caller who may describe all of the group's topics. */
     lagHistory: array(struct({ atMs: int64(), lag: int64(), lagMs: int64() })).tagged(0, 0),

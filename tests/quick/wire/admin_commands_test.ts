@@ -187,6 +187,7 @@ Deno.test("kaas admin groups lists groups, describes them with their lag, and de
       {
         topic: "orders",
         partition: 0,
+        standing: "committed",
         currentOffset: 1,
         logEndOffset: 3,
         lag: 2,

@@ -25,6 +25,9 @@ export function describeStatusHandler(
       const { traffic, measurements } = broker;
       const isVisible = ({ topic }: { readonly topic: string }) => access.sees("topic", topic);
       const groups = includeGroups ? measurements.groups().filter(({ groupId }) => access.sees("group", groupId)) : [];
+      const lagging = groups.filter(({ partitions }) => partitions.some(({ lag }) => lag > 0)).map((one) =>
+        one.groupId
+      );
       const charted = historyOf !== null && access.sees("group", historyOf) &&
         measurements.groups().find(({ groupId }) => groupId === historyOf);
       return {
@@ -33,8 +36,12 @@ export function describeStatusHandler(
         moves: measurements.moves.filter((move) => move.atMs >= movesSinceMs && isVisible(move)),
         sizes: includeSizes && access.sees("cluster") ? measurements.sizes().filter(isVisible) : [],
         folders: access.sees("cluster") ? measurements.folders() : [],
-        groups: groups.map(({ groupId, partitions }) => ({ groupId, partitions: partitions.filter(isVisible) })),
-        still: [...new Set(stillOf)].filter((groupId) => access.sees("group", groupId))
+        groups: groups.map(({ groupId, partitions, uncommitted }) => ({
+          groupId,
+          partitions: partitions.filter(isVisible),
+          uncommitted: uncommitted.filter(isVisible),
+        })),
+        still: [...new Set([...stillOf, ...lagging])].filter((groupId) => access.sees("group", groupId))
           .map((groupId) => ({ groupId, partitions: stillTimes(broker, groupId).filter(isVisible) }))
           .filter(({ partitions }) => partitions.length > 0),
       };

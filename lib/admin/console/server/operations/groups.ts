@@ -3,14 +3,15 @@
 import * as z from "zod";
 import { type ClusterClient } from "../../../../network/client/cluster_client.ts";
 import { LATEST, offsetsAt } from "../../../../network/client/offsets.ts";
+import { partitionKey } from "../../../../partition_state.ts";
 import { planGroupDeletion, planReset } from "../../../operations/changes/groups.ts";
-import { totalLag } from "../../../operations/group_progress.ts";
+import { stillSecondsIn, totalLag, verdictOf } from "../../../operations/group_progress.ts";
 import { type GroupReport, groupReport } from "../../../operations/group_report.ts";
 import { listGroups } from "../../../operations/groups.ts";
 import { existingTopics, partitionsOf } from "../../../operations/partitions.ts";
-import { brokerStatus, nullIfUnknown } from "../../../operations/status.ts";
+import { brokerStatus, nullIfUnknown, nullIfUnreachable, probePartitions } from "../../../operations/status.ts";
 import { type TopicPartition } from "../../api.ts";
-import { change, list, offset, query, text } from "./operation.ts";
+import { byName, change, list, offset, query, text } from "./operation.ts";
 
 const target = z.discriminatedUnion("kind", [
   z.object({ kind: z.enum(["earliest", "latest"]) }),
@@ -24,28 +25,44 @@ function topicsOf(partitions: readonly { topic: string }[]): string[] {
   return [...new Set(partitions.map(({ topic }) => topic))];
 }
 
-/** Returns the partitions in which a group has read all that an open transaction lets it. */
+/** A transaction that has been open for this long is worth a warning, wherever the group stands. */
+const LONG_OPEN_SECONDS = 10;
+
+/**
+ * Returns the partitions in which an open transaction holds the group back. The group's offset alone does not show that:
+ * it may be missing, or lie before markers and aborted records.
+ */
 async function blockedPartitions(client: ClusterClient, offsets: GroupReport["offsets"]): Promise<TopicPartition[]> {
-  const lagging = offsets.filter(({ lag }) => lag);
+  const lagging = offsets.filter(({ standing, lag, logEndOffset }) => standing !== "unread" && (lag ?? logEndOffset));
   const stableEnds = await offsetsAt(client.leaders(), lagging, LATEST, 1);
-  return lagging.filter(({ currentOffset }, at) => currentOffset! >= stableEnds[at])
-    .map(({ topic, partition }) => ({ topic, partition }));
+  const open = lagging.map((one, at) => ({ ...one, offset: stableEnds[at] }))
+    .filter(({ offset, logEndOffset }) => offset < logEndOffset!);
+  const ages = await probePartitions(client, open);
+  return open.filter(({ currentOffset, offset }, at) =>
+    (currentOffset ?? 0) >= offset || (ages[at].lagSeconds ?? 0) >= LONG_OPEN_SECONDS
+  ).map(({ topic, partition }) => ({ topic, partition }));
 }
 
 export const groups = {
   groups: query({}, async (_, client, { measurements }) => {
-    const statuses = await measurements.statuses(await client.nodeIds(), { includeGroups: true });
-    const measured = new Map(
-      statuses.values().flatMap(({ groups }) => groups).map((one) => [one.groupId, one.partitions]),
+    const nodeIds = await client.nodeIds();
+    const statuses = [...(await measurements.statuses(nodeIds, { includeGroups: true })).values()];
+    const measured = new Map(statuses.flatMap(({ groups }) => groups).map((one) => [one.groupId, one]));
+    const still = stillSecondsIn(statuses);
+    // A hung broker must not hide the groups of the others. The page says that its own are missing.
+    const listings = await Promise.all(
+      nodeIds.filter((id) => !measurements.isSilent(id)).map((id) => nullIfUnreachable(listGroups(client, [id]))),
     );
-    return (await listGroups(client)).map(({ groupId: name, type, state }) => {
-      const partitions = measured.get(name) ?? [];
-      const lags = partitions.map(({ lag, lagMs }) => ({
-        lag: nullIfUnknown(lag),
-        lagSeconds: nullIfUnknown(lagMs / 1000),
+    return listings.flatMap((listed) => listed ?? []).map(({ groupId: name, type, state }) => {
+      const { partitions = [], uncommitted = [] } = measured.get(name) ?? {};
+      const positions = [...partitions, ...uncommitted].map((one, at) => ({
+        standing: at < partitions.length ? "committed" as const : "uncommitted" as const,
+        lag: nullIfUnknown(one.lag),
+        lagSeconds: nullIfUnknown(one.lagMs / 1000),
+        stillSeconds: still.get(name)?.get(partitionKey(one)) ?? null,
       }));
-      return { name, type, state, topics: topicsOf(partitions), ...totalLag(lags) };
-    });
+      return { name, type, state, topics: topicsOf([...partitions, ...uncommitted]), ...verdictOf(state, positions) };
+    }).sort(byName);
   }),
   group: query({ group: text }, async ({ group: name }, client) => {
     const { type, state, members, offsets, progress } = await groupReport(client, name);
@@ -58,7 +75,7 @@ export const groups = {
       blocked: await blockedPartitions(client, offsets),
       topics: topicsOf(offsets),
       // A null lag means a deleted partition or no commit: a missing leader would have failed the report.
-      ...totalLag(offsets.filter(({ lag }) => lag !== null)),
+      ...totalLag(offsets.filter(({ standing, lag }) => standing !== "unread" && lag !== null)),
       offsets: offsets.map(({ currentOffset, logEndOffset: end, ...rest }) => ({
         ...rest,
         end,

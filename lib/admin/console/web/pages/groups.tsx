@@ -30,34 +30,43 @@ export function GroupsPage() {
 
 /** Lists all groups, or those with offsets in `topic`. */
 export function GroupList({ topic }: { topic?: string }) {
+  const silent = useQuery("cluster", {}, 5000).data?.brokers.filter(({ workers, responds }) =>
+    workers > 0 && !responds
+  );
   return (
     <Loaded answer={useQuery("groups", {})}>
       {(groups) => (
-        <Table
-          name="groups"
-          hasFilter
-          rows={groups.filter(({ topics }) => topic === undefined || topics.includes(topic))}
-          keyOf={(one) => one.name}
-          empty="No groups. They appear when consumers join or commit offsets."
-          columns={[
-            {
-              title: "Group",
-              value: (one) => one.name,
-              show: ({ name }) => <a href={link("groups", name)}>{name || "(no name)"}</a>,
-            },
-            {
-              title: "State",
-              value: (one) => one.state,
-              show: ({ state }) => (
-                <Badge tone={state === "Stable" ? "good" : state === "Empty" ? "plain" : "warn"}>{state}</Badge>
-              ),
-            },
-            { title: "Protocol", value: (one) => one.type, class: "wide" },
-            { title: "Topics", value: (one) => one.topics.join(", "), class: "wide clip quarter" },
-            { title: "Lag", value: (one) => one.lag, format: count },
-            { title: "Behind", value: (one) => one.lagSeconds, format: seconds },
-          ]}
-        />
+        <>
+          {silent?.map(({ nodeId }) => (
+            <p key={nodeId} class="card warn">Broker {nodeId} does not respond, so its groups are missing.</p>
+          ))}
+          <Table
+            name="groups"
+            hasFilter
+            rows={groups.filter(({ topics }) => topic === undefined || topics.includes(topic))}
+            keyOf={(one) => one.name}
+            empty="No groups. They appear when consumers join or commit offsets."
+            columns={[
+              {
+                title: "Group",
+                value: (one) => one.name,
+                show: ({ name }) => <a href={link("groups", name)}>{name || "(no name)"}</a>,
+              },
+              {
+                title: "State",
+                value: (one) => one.state,
+                show: ({ state }) => (
+                  <Badge tone={state === "Stable" ? "good" : state === "Empty" ? "plain" : "warn"}>{state}</Badge>
+                ),
+              },
+              { title: "Protocol", value: (one) => one.type, class: "wide" },
+              { title: "Topics", value: (one) => one.topics.join(", "), class: "wide clip quarter" },
+              { title: "Lag", value: (one) => one.lag, format: count },
+              { title: "Behind", value: (one) => one.lagSeconds, format: seconds },
+              { title: "Progress", value: (one) => one.progress ?? "–" },
+            ]}
+          />
+        </>
       )}
     </Loaded>
   );
@@ -107,7 +116,7 @@ const taskColumns = ([["Active tasks", "active"], ["Standby tasks", "standby"]] 
 function GroupDetails({ group }: { group: Group }) {
   const { name, state, members, offsets, lag, lagSeconds } = group;
   const history = useQuery("lagHistory", { group: name }, 20_000).data;
-  const largest = offsets.reduce((most, one) => Math.max(most, one.lag ?? 0), 0);
+  const largest = offsets.reduce((most, one) => Math.max(most, one.standing === "unread" ? 0 : one.lag ?? 0), 0);
   const nextMessage = ({ topic, partition, offset }: Group["offsets"][number]) => (
     <a href={`${link("topics", topic)}?partition=${partition}&from=offset&at=${offset ?? 0}`}>{topic}/{partition}</a>
   );
@@ -186,12 +195,13 @@ function GroupDetails({ group }: { group: Group }) {
             {
               title: "Lag",
               value: (one) => one.lag,
-              show: ({ lag }) => (
-                <>
-                  {count(lag)}
-                  <Bar fraction={(lag ?? 0) / largest} />
-                </>
-              ),
+              show: ({ lag, standing }) =>
+                standing === "unread" ? "no longer read" : (
+                  <>
+                    {count(lag)}
+                    <Bar fraction={(lag ?? 0) / largest} />
+                  </>
+                ),
               class: "number",
             },
             { title: "Behind", value: (one) => one.lagSeconds, format: seconds },
