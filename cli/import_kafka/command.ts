@@ -17,13 +17,13 @@ Run it again after any failure: it goes on where it was. kaas may be running on 
   kaas import-kafka --from kafka:9092 --data /data --dry-run   sizes and problems
   kaas import-kafka --from kafka:9092 --data /data --follow    copy while the clients still run
   kaas import-kafka --from kafka:9092 --data /data             the cut-over, once they have stopped
-  kaas import-kafka --from kafka:9092 --data /data --dry-run   the last check, before Kafka is shut down
+  kaas import-kafka --from kafka:9092 --data /data --verify    the last check, before Kafka is shut down
   kaas import-kafka --from kafka:9092 --sample --topics orders --since 2h
 
 Exits with 1 if nothing was published, or if records or offsets are missing.`;
 
 export function importKafkaCommand(context: CommandContext) {
-  const mode = (flag: "--dry-run" | "--follow" | "--sample", help: string) =>
+  const mode = (flag: "--dry-run" | "--verify" | "--follow" | "--sample", help: string) =>
     new Option(flag, help).conflicts("discard");
   const command = new Command("import-kafka")
     .description("Copy topics with their offsets from a running Kafka, or from the folders of a stopped one.")
@@ -39,6 +39,12 @@ export function importKafkaCommand(context: CommandContext) {
     .option("--since <TIME>", 'only the records from a time on, such as 2026-01-31 or "2h ago"')
     .option("--rate-limit <SIZE>", "the most to read in a second, such as 50MB", bytesPerSecond)
     .addOption(mode("--dry-run", "compare both sides, verify what is published, and change nothing"))
+    .addOption(
+      mode("--verify", "like --dry-run, but fail unless every selected topic is published").conflicts([
+        "follow",
+        "sample",
+      ]),
+    )
     .addOption(mode("--follow", "keep copying until interrupted, and publish nothing").conflicts(["dryRun", "sample"]))
     .addOption(mode("--sample", "publish a copy of a source that stays in use; leaves out ACLs and quotas"))
     .option("--force", "make warnings of the risks, such as clients that still use the source")

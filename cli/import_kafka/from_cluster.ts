@@ -34,6 +34,7 @@ interface Flags extends ConnectedOptions {
   readonly since?: string;
   readonly rateLimit?: number;
   readonly dryRun?: true;
+  readonly verify?: true;
   readonly follow?: true;
   readonly sample?: true;
   readonly force?: true;
@@ -91,8 +92,10 @@ export async function importFromCluster(context: CommandContext, flags: Flags): 
       );
     });
 
-  if (flags.dryRun) {
-    const found = await run(dryRun);
+  if (flags.dryRun || flags.verify) {
+    const compared = await run(dryRun);
+    const unpublished = flags.verify ? unpublishedProblems(compared, dataFolder) : [];
+    const found = { ...compared, problems: [...compared.problems, ...unpublished] };
     printResult(context, flags, found, () => dryRunText(found, flags, sinceMs));
     if (found.problems.length > 0) throw new CommandFailure(`${counted(found.problems.length, "problem")} found`);
   } else if (flags.follow) {
@@ -124,6 +127,12 @@ async function sourceClient(context: CommandContext, flags: Flags) {
     name === "security.protocol" ? /^SASL/i.test(value) : /^ssl\.keystore\.(location|key)$/.test(name) && Boolean(value)
   );
   return { client: new ClusterClient({ ...connection, clientId: "kaas-import", unreachableAdvice }), hasLogin };
+}
+
+/** Before a cut-over, unpublished topics are expected. After it, they mean a refused cut-over or the wrong folder. */
+function unpublishedProblems({ topics, published }: DryRun, dataFolder: string): string[] {
+  if (published.length === 0) return [`nothing is published in ${dataFolder}`];
+  return topics.map(({ topic }) => `${topic} is not published in ${dataFolder}`);
 }
 
 function fail(error: unknown, advice = ""): never {

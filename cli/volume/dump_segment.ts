@@ -7,6 +7,7 @@
 import { basename } from "node:path";
 import { Command } from "@commander-js/extra-typings";
 import { CommandFailure } from "../../lib/base/command_errors.ts";
+import { counted } from "../../lib/base/counted.ts";
 import { exactJson, type Int64 } from "../../lib/base/int64.ts";
 import { SHARE_PREFIX } from "../../lib/partition_state.ts";
 import { sizeInBytes } from "../../lib/protocol/records/batch.ts";
@@ -20,27 +21,50 @@ import type { CommandContext, SetExitCode } from "../command_context.ts";
 import { exitCode } from "../exit.ts";
 import type { Terminal } from "../terminal.ts";
 import { type BatchHeader, batchHeader } from "./batch_header.ts";
+import { TransactionOutcomes } from "./transaction_outcomes.ts";
 
 export function dumpSegmentCommand({ terminal, giveUp }: CommandContext, endWith: SetExitCode) {
   return new Command("dump-segment")
     .description("Print the batches of segment files, and their records with --records.")
     .argument("<FILE...>", ".log files of a partition; with several, the output includes file names")
     .option("--records", "print the records of each batch too")
+    .option(
+      "--committed",
+      "leave out markers, and transactions that are not committed in the files; name those in order",
+    )
     .option("--json", "print one JSON object per line instead of text")
     .action(async (paths, options) => {
       await giveUp("env", "net", "write");
       const dump = new Dump(terminal, options.json === true, options.records === true);
+      const outcomes = options.committed ? new TransactionOutcomes() : null;
+      // A transaction's marker follows its records, so the files are read twice.
+      for (const path of outcomes ? paths.filter((path) => !isShareState(path)) : []) {
+        await walk(path, (bytes, position) => outcomes!.add(path, batchHeader(bytes, position)), () => {});
+      }
       for (const path of paths) {
         if (paths.length > 1) dump.begin(path);
-        if (basename(path).startsWith(SHARE_PREFIX)) {
-          terminal.err(`skipped ${path}: it has the state of share groups\n`);
-        } else await dumpFile(path, dump);
+        const show = (bytes: Uint8Array, position: number): void => {
+          if (outcomes?.isCommitted(path, batchHeader(bytes, position)) ?? true) dump.batch(bytes, position);
+        };
+        if (isShareState(path)) terminal.err(`skipped ${path}: it has the state of share groups\n`);
+        else await walk(path, show, (damage) => dump.damage(damage));
+      }
+      const open = outcomes?.openOffsets() ?? [];
+      if (open.length > 0) {
+        throw new CommandFailure(
+          `left out ${counted(open.length, "transaction")} that these files do not end, from offset ${open[0]} on; ` +
+            "name the following segments too",
+        );
       }
       if (dump.failed) endWith(exitCode.failure);
     });
 }
 
-async function dumpFile(path: string, dump: Dump): Promise<void> {
+function isShareState(path: string): boolean {
+  return basename(path).startsWith(SHARE_PREFIX);
+}
+
+async function walk(path: string, onBatch: Dump["batch"], onDamage: Dump["damage"]): Promise<void> {
   if (isDescriptor(path)) throw new CommandFailure(`cannot read ${path}: expected a regular file, not a pipe`);
   try {
     // The file need not be the last of its log, so it may have gaps anywhere.
@@ -49,8 +73,8 @@ async function dumpFile(path: string, dump: Dump): Promise<void> {
       realDisk,
       path,
       range,
-      (bytes, start, position) => dump.batch(bytes.subarray(start, start + sizeInBytes(bytes, start)), position),
-      (damage) => dump.damage(damage),
+      (bytes, start, position) => onBatch(bytes.subarray(start, start + sizeInBytes(bytes, start)), position),
+      onDamage,
     );
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;

@@ -167,7 +167,7 @@ Deno.test("Applications move from a secured Kafka to kaas and back, and get each
   assert.match(await shell(`${asTeam} --no-acls --no-quotas`), /Imported 1 topic and the offsets of 4 groups/);
 
   await produce(AT_KAAS, "moved", 1);
-  const lastCheck = next(/--dry-run/);
+  const lastCheck = next(/--verify/);
   await shell(lastCheck);
   await shell("echo v | kaas produce orders --key late --partition 1 --bootstrap kafka:9092");
   written.push("late");

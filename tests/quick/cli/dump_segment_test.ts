@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import { Compression } from "../../../lib/protocol/records/batch.ts";
 import { buildEndTransactionMarker } from "../../../lib/protocol/records/control.ts";
 import { buildBatch } from "../../../lib/protocol/records/record.ts";
@@ -97,4 +98,27 @@ Deno.test("dump-segment names a missing file on stderr, and exits with 1", async
   const { code, out, err } = await run(["admin", "dump-segment", "/nowhere/x.log"]);
   assert.deepEqual({ code, out }, { code: 1, out: "" });
   assert.equal(err, "kaas admin dump-segment: cannot read /nowhere/x.log: not-found\n");
+});
+
+Deno.test("dump-segment --committed prints what a read_committed consumer gets, and fails for an open transaction", async () => {
+  const producer = (producerId) => ({ producerId, producerEpoch: 0, baseSequence: 0, isTransactional: true });
+  const batch = (value, fields = {}) => buildBatch({ ...fields, records: [{ timestamp: time, key: null, value }] });
+  const end = (producerId, result) =>
+    buildEndTransactionMarker({ result, producerId, producerEpoch: 0, coordinatorEpoch: 0 }, time);
+  const batches = [
+    batch("aborted", producer(1)),
+    batch("first", producer(2)),
+    batch("plain"),
+    end(1, "abort"),
+    batch("second", producer(1)),
+    end(2, "commit"),
+    end(1, "commit"),
+  ];
+  batches.forEach((bytes, offset) => bytes[7] = offset);
+  const values = async (count) => {
+    const { code, out } = await dump(Buffer.concat(batches.slice(0, count)), "--committed", "--records", "--json");
+    return [code, ...out.trim().split("\n").map((line) => JSON.parse(line).records[0].value)];
+  };
+  assert.deepEqual(await values(7), [0, "first", "plain", "second"]);
+  assert.deepEqual(await values(6), [1, "first", "plain"]);
 });

@@ -64,6 +64,7 @@ importTest("import-kafka adds topics to a running cluster, with group offsets, c
   }
   await commitOffset(source, "reader", "plain", 9);
 
+  await assertImportFails(/Problem: nothing is published in /, ends, "--verify");
   const dry = JSON.parse(await imported(ends, "--dry-run --json"));
   assert.deepEqual(dry.topics.map(({ topic }: { topic: string }) => topic), ["emptied", "empty", "paid", "plain"]);
   assert.ok(dry.topics[3].bytes > 9 * 30_000 && dry.groups === 1);
@@ -83,7 +84,7 @@ importTest("import-kafka adds topics to a running cluster, with group offsets, c
   assert.equal(await target.append("emptied", batchOf(["c"])), 2);
   assert.deepEqual(copyFiles(target.folder, /^(?!.*published-)/), []);
   assert.match(
-    await imported(ends, "--dry-run"),
+    await imported(ends, "--verify"),
     /Published before: emptied, empty, paid, plain[^]*offsets of plain: 0:16 1:10[^]*kaas has all records/,
   );
   await target.restart(async () => {
