@@ -11,6 +11,8 @@ import { backupKey } from "./repository/repository.ts";
 import type { Stores } from "./store_work.ts";
 
 const NAMED_TOPICS = 5;
+/** A pin that was renewed within this time may belong to a running cluster. */
+const PIN_COUNTS_MS = 3 * PIN_RENEWAL_MS;
 
 /**
  * Returns the repository at `url`, or the only one below it.
@@ -49,12 +51,15 @@ export async function needsOf(stores: Stores, url: string, nowMs: number): Promi
   }
   const { state, text } = ownerState((await stores.history(url)).timelines.at(-1)!.heartbeat, nowMs);
   if (state === "running") throw new CommandFailure(`${url} is in use: ${text}`);
-  const pins = (await readPins(stores, url)).filter(([, renewedMs]) => nowMs - renewedMs < 3 * PIN_RENEWAL_MS);
+  const pins = (await readPins(stores, url)).filter(([, renewedMs]) => nowMs - renewedMs < PIN_COUNTS_MS);
   return [
     ...state === "moved" || (await stores.ids(url)).length === 0
       ? []
       : [`it has the only backups of a cluster; ${text}`],
-    ...pins.map(([, renewedMs]) => `a running cluster still needed it at ${new Date(renewedMs).toISOString()}`),
+    ...pins.map(([, renewedMs]) =>
+      `a running cluster still needed it at ${new Date(renewedMs).toISOString()}; if none does any more, it can be ` +
+      `deleted after ${new Date(renewedMs + PIN_COUNTS_MS).toISOString()}`
+    ),
   ];
 }
 

@@ -223,7 +223,11 @@ export class RepositoryOwnership {
       stubs: { urls, unreadable: [] },
       inode,
     });
-    logger.warn("the data folder was copied or rolled back; beginning a new repository", { former: state.url });
+    logger.warn("the data folder was copied or rolled back; beginning a new repository", {
+      former: state.url,
+      advice:
+        "unless the original still runs, nothing in the former one expires, not even deleted records; see kaas backup status",
+    });
     await this.protect(held);
   }
 

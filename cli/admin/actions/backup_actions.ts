@@ -64,7 +64,9 @@ export async function status(context: CommandContext, from: string | undefined, 
       ...url === null ? [] : [`${url}, ${intervalMs === 0 ? "on request" : `every ${intervalMs / 1000} s`}`],
       ...running,
       ...neededUrls.map((other) => `still needs ${other}`),
-      ...formerUrls.filter((other) => !neededUrls.includes(other)).map((other) => `no longer uses ${other}`),
+      ...formerUrls.filter((other) => !neededUrls.includes(other)).map((other) =>
+        `no longer uses ${other}; unless another cluster does, nothing there expires, not even deleted records: kaas backup delete ${other}`
+      ),
       ...pins.map((pin) =>
         `another cluster still needs objects here, and protects them from garbage collection: ${pin}`
       ),

@@ -6,13 +6,25 @@ import { type Disk, DiskError, ignoreNotFound } from "../../volume/disk/disk.ts"
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { exists } from "../../volume/disk/exists.ts";
 import { folderOfUrl } from "../../volume/disk/file_url.ts";
-import { type ByteRange, type Deadline, LostObjectError, type ObjectStore, withDeadline } from "./object_store.ts";
+import {
+  type ByteRange,
+  type Deadline,
+  LostObjectError,
+  type ObjectStore,
+  StoreError,
+  withDeadline,
+} from "./object_store.ts";
 
 /** The folder is created with the first object, but never its parent: a missing parent means an unmounted volume. */
 export function fileStore(url: string, disk: Disk, deadline: Deadline): ObjectStore {
   const root = folderOfUrl(url);
   const request = <T>(key: string, run: (path: string) => Promise<T>) =>
-    withDeadline(deadline, `${url}/${key}`, () => run(`${root}/${key}`));
+    withDeadline(deadline, `${url}/${key}`, () =>
+      run(`${root}/${key}`).catch((error) => {
+        const isUnmounted = error instanceof DiskError && error.kind === "not-found" && root.startsWith(error.path);
+        if (!isUnmounted) throw error;
+        throw new StoreError("unavailable", url, `the folder ${error.path} does not exist; create it, or mount it`);
+      }));
   const durableFolders = new Set<string>();
 
   /** Runs `operation`. After ENOENT, which an NFS client may have cached, refreshes the parent folders and retries. */
