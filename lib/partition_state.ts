@@ -39,6 +39,8 @@ export const ACCEPTED_LOSS_NAME = "loss-accepted.json";
 
 /** An empty file that distinguishes a log whose segments are lost from a log that never had any. */
 export const BEGUN_NAME = ".begun";
+/** Keeps the folder of an unused partition from being empty, which git and some archivers would drop. Means nothing. */
+export const KEEP_NAME = ".keep";
 
 /** Begins the names of the journal that holds the state of the partition's share groups. */
 export const SHARE_PREFIX = "share-";
@@ -230,7 +232,7 @@ export function partitionStateOf(files: Iterable<NamedFile>): PartitionState {
     else if (parseWalPointer(file.name)) walPointers.push(parseWalPointer(file.name)!);
     else if (parseLegacyLoss(file.name)) legacyLosses.push(parseLegacyLoss(file.name)!);
     else if (isTemporaryName(file.name)) kept.temporaries.push(file);
-    else if (![BEGUN_NAME, LOSS_NAME, ACCEPTED_LOSS_NAME].includes(file.name)) foreign.push(file.name);
+    else if (![BEGUN_NAME, KEEP_NAME, LOSS_NAME, ACCEPTED_LOSS_NAME].includes(file.name)) foreign.push(file.name);
   }
   const all = [...bySegment.values()];
   const hasRecords = ({ files }: SegmentFiles) => files.has("log") || files.has("remote");

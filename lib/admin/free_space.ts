@@ -7,6 +7,7 @@ import { DataFolders } from "../cluster/topics/data_folders.ts";
 import type { StoredTopic } from "../cluster/topics/topic_files.ts";
 import { FolderTopicStore } from "../cluster/topics/topic_store.ts";
 import { parseSegmentFileName } from "../partition_state.ts";
+import { ignoreDiskError } from "../volume/disk/disk.ts";
 import { Ballast } from "../volume/isolation/ballast.ts";
 import type { StateOptions } from "../volume/state/state_file.ts";
 
@@ -69,5 +70,7 @@ export class FullVolume {
     for (const path of topic.files) await this.state.disk.remove(path);
     await this.store.locked(topic.name, (fence) => this.store.deletion.deleteTopic(fence, topic));
     await this.store.leftovers.settled();
+    // The volume may have had no room for this before. Without it, the topic would count as vanished.
+    await this.store.deletion.recordDeletion(topic).catch(ignoreDiskError);
   }
 }

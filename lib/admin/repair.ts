@@ -168,7 +168,7 @@ async function lostPartitions({ disk, dataFolder: home }: Search): Promise<Damag
       damages.push(...await lostPartition(disk, folders, `${home}/${topic}/${name}`, topicId));
     }
   }
-  for (const dataFolder of folders.paths) damages.push(...await findVanishedTopics(disk, home, dataFolder));
+  damages.push(...await findVanishedTopics(disk, home, folders.paths));
   return [...damages, ...await findLostRecords(disk, folders)];
 }
 

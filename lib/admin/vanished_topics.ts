@@ -1,14 +1,31 @@
-import { deletedFolderName } from "../cluster/topics/deleted_topics.ts";
-import { idFile, tombstoneOf } from "../cluster/topics/topic_files.ts";
+/** Finds the topics whose folders were removed by hand, for `kaas repair`. */
+
+import { expectedTopics, giveUpVanished, hasVanished } from "../cluster/topics/vanished_topics.ts";
 import { allFilesOf, readSet, readWalFolder, setsOf } from "../storage/wal/wal_files.ts";
 import type { Disk } from "../volume/disk/disk.ts";
-import { exists } from "../volume/disk/exists.ts";
 import { listIfExists } from "../volume/disk/list_if_exists.ts";
-import { DELETED_FOLDER, WAL_FOLDER } from "../volume/layout.ts";
+import { WAL_FOLDER } from "../volume/layout.ts";
 import type { Damage } from "./damage.ts";
 
-/** A WAL keeps the records of a topic whose folder was removed by hand, since that folder may be put back. */
-export async function findVanishedTopics(disk: Disk, home: string, dataFolder: string): Promise<Damage[]> {
+export async function findVanishedTopics(disk: Disk, home: string, dataFolders: readonly string[]): Promise<Damage[]> {
+  const volume = { disk, dataFolder: home };
+  const logged = new Map((await Array.fromAsync(dataFolders, (folder) => topicsInWals(disk, folder))).flat());
+  const expected = (await expectedTopics(volume)).map(({ topicId, name }) => [topicId, name] as const);
+  const damages: Damage[] = [];
+  for (const [topicId, name] of new Map([...expected, ...logged])) {
+    if (!await hasVanished(volume, { name, topicId })) continue;
+    damages.push({
+      files: [`${home}/${name}`],
+      effect: "The topic's folder is missing. Put it back, or the topic counts as deleted, also for later backups." +
+        (logged.has(topicId) ? " Its newest records, which a write-ahead log has, are then removed." : ""),
+      repair: () => giveUpVanished(volume, { name, topicId }),
+    });
+  }
+  return damages;
+}
+
+/** A WAL keeps the records of a vanished topic, since its folder may be put back. */
+async function topicsInWals(disk: Disk, dataFolder: string): Promise<[topicId: string, name: string][]> {
   const names = new Map<string, string>();
   for (const node of await listIfExists(disk, `${dataFolder}/${WAL_FOLDER}`)) {
     const folder = `${dataFolder}/${WAL_FOLDER}/${node.name}`;
@@ -19,19 +36,5 @@ export async function findVanishedTopics(disk: Disk, home: string, dataFolder: s
       }
     }
   }
-  const damages: Damage[] = [];
-  for (const [topicId, name] of names) {
-    const tombstone = tombstoneOf(disk, home, topicId);
-    const isKnown = (await idFile(disk, `${home}/${name}`).read()).value?.topicId === topicId ||
-      await exists(disk, `${home}/${DELETED_FOLDER}/${deletedFolderName({ name, topicId })}`) ||
-      await tombstone.exists();
-    if (isKnown) continue;
-    damages.push({
-      files: [`${home}/${name}`],
-      effect: "The topic's folder is missing, and a write-ahead log has its newest records. Put the folder back, " +
-        "or the topic counts as deleted, also for later backups, and those records are removed.",
-      repair: () => tombstone.record(),
-    });
-  }
-  return damages;
+  return [...names];
 }

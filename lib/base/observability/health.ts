@@ -189,6 +189,7 @@ export function brokerProblems(
     /** What a dedicated controller reports of itself. */
     readonly controllerProblems: readonly string[];
     readonly lostFiles: number;
+    readonly vanishedTopics?: readonly string[];
     readonly damaged: readonly PartitionDamage[];
     /** One line for each partition whose remote segments cannot be read, or that cannot be healed now. */
     readonly storeFailures: readonly string[];
@@ -196,7 +197,7 @@ export function brokerProblems(
   },
   withDetails: boolean,
 ) {
-  const { stalled, lostSession, lostFiles, damaged, storeFailures } = state;
+  const { stalled, lostSession, lostFiles, vanishedTopics = [], damaged, storeFailures } = state;
   const problems: { check: string; isOutage: boolean; text: string }[] = [];
   const add = (check: string, text: string | null | false, isOutage = false) =>
     text && problems.push({ check, isOutage, text });
@@ -226,6 +227,14 @@ export function brokerProblems(
     "damage",
     lostFiles > 0 &&
       `${counted(lostFiles, "control file")} lost: ${repairAdvice(state.folders[0].path)}`,
+  );
+  const vanished = withDetails ? ` (${vanishedTopics.slice(0, LISTED_PARTITIONS).join(", ")})` : "";
+  add(
+    "damage",
+    vanishedTopics.length > 0 &&
+      `${counted(vanishedTopics.length, "topic")} vanished from the volume${vanished}: put the folder back, or ${
+        repairAdvice(state.folders[0].path)
+      }`,
   );
   const losses = damaged.flatMap((damage) => damageTexts(damage, state.folders[0].path));
   const named = withDetails ? losses.slice(0, LISTED_PARTITIONS) : [];

@@ -138,6 +138,7 @@ export class BrokerHealth implements HealthSource {
       lostSession: membership.lastLoss && { how: membership.lastLoss.how, agoMs: nowMs - membership.lastLoss.atMs },
       controllerProblems: this.#node!.controller.reportedProblems,
       lostFiles: lostFiles.size + topics.lostConfigCount,
+      vanishedTopics: topics.vanishedNames(),
       damaged: [...partitions.all()].filter((one) => one.damagedRangeCount > 0 && !one.awaitsRepair)
         .map((one) => ({ partition: `${one.topic}/${one.index}`, ...one.damage })),
       storeFailures: [...partitions.all()].flatMap(({ topic, index, openLog }) =>

@@ -177,6 +177,7 @@ export class Topics {
       else await topics.reload(stored.name);
     }
     topics.#countsAtStart.clear();
+    await options.store.vanished.search(({ topicId }) => topics.#byId.has(topicId));
     return topics;
   }
 
@@ -300,7 +301,10 @@ export class Topics {
     if (present !== undefined && present.topicId !== stored?.topicId) {
       const end = await this.#options.store.deletion.wasDeleted(present) ? "topicDeleted" : "topicVanished";
       // Without the volume, every topic seems gone, although other brokers still serve them.
-      if (end === "topicVanished") await this.#options.store.requireMounted();
+      if (end === "topicVanished") {
+        await this.#options.store.requireMounted();
+        await this.#options.store.vanished.check(present);
+      }
       this.#unregister(present);
       await Promise.all([this.#retire("topicClosing", present), this.#retire(end, present)]);
     }
@@ -378,6 +382,11 @@ export class Topics {
   async wasDeleted(topic: TopicIdentity): Promise<boolean> {
     const isGone = () => this.readable.getById(topic.topicId) === undefined && !this.isInDoubt(topic.name);
     return isGone() && await this.#options.store.deletion.wasDeleted(topic) && isGone();
+  }
+
+  /** Returns the names of the topics whose folders have vanished without a deletion. */
+  vanishedNames(): string[] {
+    return this.#options.store.vanished.names();
   }
 
   /** Returns all topics, in no particular order. */

@@ -6,8 +6,10 @@ import { mapLimited } from "../../base/async/map_limited.ts";
 import { settleAll } from "../../base/async/settle_all.ts";
 import type { Clock, Random } from "../../base/clock.ts";
 import { overridesToJson, type TopicOverrides } from "../../config/topic_config.ts";
+import { KEEP_NAME } from "../../partition_state.ts";
 import { writeSynced } from "../../volume/disk/atomic_replace.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
+import { createMarker } from "../../volume/disk/marker_file.ts";
 import { isDoubtfulName, unfitNames } from "../../volume/disk/unfit_names.ts";
 import { DELETED_FOLDER } from "../../volume/layout.ts";
 import type { ChangeFence } from "../../volume/state/change_lock.ts";
@@ -137,6 +139,7 @@ export class TopicStaging {
       const path = `${staging}/${partition}`;
       // No parents: a sweep whose clock is ahead may have removed the staging folder, which must not return empty.
       await disk.makeFolder(path, { parents: false });
+      if (content === undefined && !folders?.areSeveral) await createMarker(disk, `${path}/${KEEP_NAME}`);
       await folders?.place(path, topicId, directories[at]);
     });
     if (content === undefined) return;

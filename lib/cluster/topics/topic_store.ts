@@ -45,6 +45,7 @@ import {
 import { TopicLeftovers } from "./topic_leftovers.ts";
 import { collisionKey } from "./topic_name.ts";
 import { TopicStaging } from "./topic_staging.ts";
+import { VanishedTopics } from "./vanished_topics.ts";
 
 export interface TopicStoreOptions extends DeletedTopicsOptions {
   readonly random: Random;
@@ -59,6 +60,7 @@ export class FolderTopicStore {
   readonly deletion: TopicDeletion;
   readonly deleted: DeletedTopics;
   readonly leftovers: TopicLeftovers;
+  readonly vanished: VanishedTopics;
   readonly #options: TopicStoreOptions;
   /** Coalesced, because many topics may be created or deleted at once, and many partitions of one topic opened. */
   readonly #syncs = new CoalescedTask((folder) => this.#options.disk.syncFolder(folder));
@@ -75,6 +77,7 @@ export class FolderTopicStore {
     this.#options = options;
     const deleted = this.deleted = new DeletedTopics(options);
     const leftovers = this.leftovers = new TopicLeftovers({ disk, clock, logger, dataFolder, folders, deleted });
+    this.vanished = new VanishedTopics({ disk, logger, dataFolder });
     const syncFolder = (folder: string) => this.#syncs.run(folder);
     const folderOf = (topic: TopicIdentity) => this.#folderOf(topic);
     this.staging = new TopicStaging({ disk, clock, random, dataFolder, folders, leftovers, syncFolder, folderOf });

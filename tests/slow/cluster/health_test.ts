@@ -111,7 +111,7 @@ Deno.test({
       assert.match(reasons.join(), /^broken\/1 is stalled: /);
       assert.deepEqual((await statuses(port)).slice(0, 2), [200, 200]);
       await good.progress(3);
-      await Deno.remove(`${broker.dataFolder}/broken/1`);
+      await Deno.remove(`${broker.dataFolder}/broken/1`, { recursive: true });
       await Deno.mkdir(`${broker.dataFolder}/broken/1`);
       await bad.progress(3);
       await until(async () => (await ask(port, "/healthz"))?.status === 200, "all to be well again");

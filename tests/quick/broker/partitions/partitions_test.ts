@@ -176,7 +176,7 @@ Deno.test("A partition whose folder is missing returns KAFKA_STORAGE_ERROR, and 
   await withPartitions(async (world) => {
     for (const epoch of [1, 2, 3]) {
       const partition = world.lead(0, epoch);
-      Deno.removeSync(partition.folder);
+      Deno.removeSync(partition.folder, { recursive: true });
       assert.equal(await partition.log(), ErrorCode.KAFKA_STORAGE_ERROR);
       assert.throws(() => Deno.statSync(partition.folder), Deno.errors.NotFound);
     }

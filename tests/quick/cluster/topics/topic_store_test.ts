@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { cpSync } from "node:fs";
+import { cpSync, readdirSync } from "node:fs";
 import { silentLogger } from "../../../../lib/base/observability/logger.ts";
 import type { StoredTopic } from "../../../../lib/cluster/topics/topic_files.ts";
 import { type Disk, DiskError } from "../../../../lib/volume/disk/disk.ts";
@@ -72,7 +72,7 @@ storageTest("A deleted topic frees its name at once; the new one has nothing of 
   Deno.writeTextFileSync(bench.path("t/0/some.log"), "old");
   await store.delete(topic("t"));
   await store.createTopic(topic("t", { topicId: ids[1] }));
-  assert.deepEqual([...Deno.readDirSync(bench.path("t/0"))], []);
+  assert.deepEqual(readdirSync(bench.path("t/0")), [".keep"]);
   await store.leftovers.settled();
   assert.deepEqual([...Deno.readDirSync(bench.path(".deleted"))], []);
   assert.deepEqual(await store.scan(), [topic("t", { topicId: ids[1] })]);
