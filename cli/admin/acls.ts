@@ -12,6 +12,7 @@ export function aclsCommand(context: CommandContext, endWith: SetExitCode) {
     subcommand(permission.toLowerCase(), `${permission} a user operations on resources.`)
       .argument("<USER>", USER)
       .option("--prefix", "treat the resource names as prefixes")
+      .option("--yes", "do not ask, even if only another administrator could undo it")
       .action(async (user, options) => (await actions()).add(context, user, permission, options));
   return new Command("acls")
     .description("List, change and test ACLs.")

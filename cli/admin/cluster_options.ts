@@ -170,6 +170,8 @@ export function integerFrom(min: number, max = Number.MAX_SAFE_INTEGER): (text: 
   return (text) => {
     const value = Number(text);
     if (value > max) throw new InvalidArgumentError(`Expected an integer of at most ${max}.`);
+    // To many people, 2.000 is two thousand.
+    if (/[.,]/.test(text)) throw new InvalidArgumentError("Expected an integer without a point or a comma.");
     if (text.trim() !== "" && Number.isSafeInteger(value) && value >= min) return value;
     throw new InvalidArgumentError(`Expected an integer of at least ${min}.`);
   };

@@ -27,7 +27,8 @@ export function configsCommand(context: CommandContext) {
         .option("--all-brokers", "for all brokers")
         .option("--set <NAME=VALUE>", "set a value (repeatable)", collect)
         .option("--delete <NAME>", "remove an override (repeatable)", collect)
-        .option("--dry-run", "only validate")
+        .option("--dry-run", "only validate, and say what the change would delete")
+        .option("--yes", "do not ask, even if the change deletes records")
         .addHelpText(
           "after",
           "\n  kaas configs alter --topic orders --set retention.ms=3600000 --delete segment.bytes",

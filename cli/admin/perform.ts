@@ -1,6 +1,13 @@
 /** Presents an operation of `lib/admin/operations/changes/` on the command line. */
 
-import { confirmedPlan, type Outcome, type Planner, previewOf } from "../../lib/admin/operations/changes/plan.ts";
+import {
+  carryOut,
+  confirmedPlan,
+  effectsOf,
+  type Outcome,
+  type Planner,
+  previewOf,
+} from "../../lib/admin/operations/changes/plan.ts";
 import { CommandFailure } from "../../lib/base/command_errors.ts";
 import { printable } from "../../lib/base/text_table.ts";
 import type { ClusterClient } from "../../lib/network/client/cluster_client.ts";
@@ -11,19 +18,23 @@ import { type ConnectedOptions, printResult, withCluster } from "./cluster_optio
 
 type Options = ConnectedOptions & { readonly yes?: boolean | undefined };
 
-/** Plans an operation, asks if it has a question, and runs it. */
+/** Plans an operation, asks if it destroys something, and runs it. @param client null for a change on the volume */
 export async function outcomeOf<Params>(
   context: CommandContext,
   options: Options,
+  client: ClusterClient | null,
   planner: Planner<Params>,
   params: Params,
 ): Promise<Outcome> {
   let plan = await planner(params);
-  if (plan.question !== undefined && !options.yes) {
-    requireConsent(context, options, plan.question, plan.effects);
+  const isAsked = plan.loss !== null && !options.yes;
+  if (isAsked) {
+    requireConsent(context, options, plan.loss!.question, effectsOf(plan));
     plan = await confirmedPlan(planner, await previewOf(plan, params));
   }
-  return await withProgress(context.terminal, plan.run);
+  const outcome = await withProgress(context.terminal, (progress) => carryOut(plan, client, progress));
+  const isRead = new Set(isAsked ? effectsOf(plan) : []);
+  return { ...outcome, warnings: outcome.warnings?.filter((line) => !isRead.has(line)) };
 }
 
 /** @throws {CommandFailure} after printing what was done, if that is not everything */
@@ -47,6 +58,6 @@ export function perform<Params>(
   params: NoInfer<Params>,
 ): Promise<void> {
   return withCluster(context, options, async (client) => {
-    printOutcome(context, options, await outcomeOf(context, options, (one) => plan(client, one), params));
+    printOutcome(context, options, await outcomeOf(context, options, client, (one) => plan(client, one), params));
   });
 }

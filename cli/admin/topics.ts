@@ -46,6 +46,7 @@ export function topicsCommand(context: CommandContext) {
         .option("--partitions <N>", "new number of partitions", integerFrom(1))
         .option("--config <NAME=VALUE>", "set a value (repeatable)", collect)
         .option("--delete <NAME>", "remove an override (repeatable)", collect)
+        .option("--yes", "do not ask, even if the change deletes records or moves the keys of a compacted topic")
         .action(async (topic, options) => {
           const { alter } = await import("./actions/topics_actions.ts");
           await alter(context, topic, options);
@@ -99,6 +100,7 @@ function recoveryCommands(context: CommandContext) {
       .option("--as <NAME>", "give it another name")
       .option("--replace", "if the topic has been recreated, delete the recreated topic in the same step")
       .option("--config <NAME=VALUE>", "override one of the topic's former settings (repeatable)", collect)
+      .option("--yes", "do not ask, even if --config lets all records expire")
       .action(async (topic, options) => await (await actions()).undelete(context, topic, options)),
     fromThePast("clone", "Make a new topic that shares the files of another.")
       .argument("<TOPIC>", "the source")

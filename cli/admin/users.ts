@@ -38,6 +38,7 @@ export function usersCommand(context: CommandContext) {
     .addCommand(
       command("delete", "Delete a user, and end the user's connections and delegation tokens. ACLs stay.")
         .argument("<NAME>", "name of the user")
+        .option("--yes", "do not ask, even if you delete yourself")
         .action(async (user, options) => (await actions()).remove(context, options, user)),
     );
 }

@@ -37,7 +37,7 @@ import { renewPins } from "./pins.ts";
 import { partitionsOf } from "./repository/layout.ts";
 import { SharedProgress } from "./repository/progress.ts";
 import { backupKey, type BackupSummary } from "./repository/repository.ts";
-import { RestoreSource } from "./restore_source.ts";
+import { incrementCountOf, RestoreSource } from "./restore_source.ts";
 import { type GivenSettings, parseGiven, RestoredSettings, type RetentionReport } from "./restored_settings.ts";
 import { recordInheritance, savedTopicDefaults } from "./settings/inheritance.ts";
 import type { Stores } from "./store_work.ts";
@@ -67,6 +67,8 @@ export interface RestoreOptions {
 
 export interface RestoreReport extends Pick<BackupSummary, "id" | "takenMs"> {
   readonly url: string;
+  /** How many incremental backups follow the base backup. */
+  readonly increments: number;
   /** A restored cluster has a new ID. */
   readonly clusterId: string;
   readonly topics: readonly {
@@ -126,6 +128,7 @@ export async function restoreCluster(options: RestoreOptions): Promise<RestoreRe
   return {
     url,
     id: backup.id,
+    increments: incrementCountOf(options.point),
     takenMs,
     clusterId,
     topics: restored,

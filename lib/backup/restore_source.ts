@@ -49,7 +49,7 @@ export class RestoreSource {
     const skipped = lacks.lostJournals.map((path) => path.slice(CLUSTER_FOLDER.length));
     await disk.makeFolder(clusterFolderOf(root));
     await stores.downloadClusterFiles(backup, clusterFolderOf(root), skipped);
-    if (last === (backup.chain?.after ?? 0)) return;
+    if (incrementCountOf(this.point) === 0) return;
     const tailsFolder = this.#tailsFolder = `${root}/${TAILS_FOLDER}`;
     await disk.makeFolder(tailsFolder);
     this.#tails = await stores.replay(backup, lineage, { last, topics, root, tailsFolder });
@@ -100,6 +100,11 @@ export class RestoreSource {
     });
   }
 
+  /** Returns the offset after the last record of a partition. Call after {@link writeClusterFiles}. */
+  endOffsetOf(topicId: string, index: number): number {
+    return this.#tails.get(logKey(topicId, index))?.logEndOffset ?? rangeIn(this.offsets, topicId, index)?.endOffset ?? 0;
+  }
+
   /**
    * Returns the end offset of a partition that lacks its newest records, for example because it was offline during the
    * backup. Infinity for any other partition.
@@ -108,4 +113,9 @@ export class RestoreSource {
     const isOlder = (gap: Gap) => gap.endOffset === null && gap.topic === topic && gap.partition === partition;
     return this.point.lacks.gaps.find(isOlder)?.firstOffset ?? Infinity;
   }
+}
+
+/** Returns how many incremental backups a restore replays after the base backup. */
+export function incrementCountOf({ backup, increment }: RecoveryPoint): number {
+  return increment - (backup.chain?.after ?? 0);
 }

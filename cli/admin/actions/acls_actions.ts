@@ -23,7 +23,6 @@ import {
 import { AclStore } from "../../../lib/security/authorization/acl_store.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { type ExitCode, exitCode } from "../../exit.ts";
-import { callerOf } from "../caller.ts";
 import { type ConnectedOptions, printResult, withCluster } from "../cluster_options.ts";
 import { linesText, outcomeOf, printOutcome } from "../perform.ts";
 import { withVolumeState } from "../volume_state.ts";
@@ -101,12 +100,12 @@ function withAcls<T>(context: CommandContext, options: AclOptions, run: (target:
     ? withCluster(
       context,
       options,
-      (client, settings) => run({ source: servedAcls(client), caller: callerOf(client, settings) }),
+      (client) => run({ source: servedAcls(client), client }),
     )
     : withVolumeState(
       context,
       options.data,
-      async (state) => run({ source: storedAcls(await AclStore.load(state)), caller: null }),
+      async (state) => run({ source: storedAcls(await AclStore.load(state)), client: null }),
     );
 }
 
@@ -116,7 +115,7 @@ async function performOnAcls<Params>(
   plan: (target: AclTarget, params: Params) => Promise<Plan>,
   params: NoInfer<Params>,
 ): Promise<void> {
-  const run = (target: AclTarget) => outcomeOf(context, options, (one) => plan(target, one), params);
+  const run = (target: AclTarget) => outcomeOf(context, options, target.client, (one) => plan(target, one), params);
   printOutcome(context, options, await withAcls(context, options, run));
 }
 

@@ -42,7 +42,9 @@ const DEFAULT_REQUEST_TIMEOUT_S = 30;
 type Options = ConnectedOptions & { readonly backup?: string | undefined };
 
 export function run(context: CommandContext, options: Options & { readonly acceptDataLoss?: true }): Promise<void> {
-  return perform(context, options, planBackup, { acceptsLosses: options.acceptDataLoss === true });
+  return perform(context, { ...options, yes: options.acceptDataLoss }, planBackup, {
+    acceptsLosses: options.acceptDataLoss === true,
+  });
 }
 
 export async function status(context: CommandContext, from: string | undefined, options: Options): Promise<void> {

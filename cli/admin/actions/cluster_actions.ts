@@ -59,14 +59,18 @@ function asksBroker({ environment }: CommandContext, options: SourceOptions): bo
 export async function withPlacement(
   context: CommandContext,
   options: SourceOptions,
-  run: (placement: Placement) => Promise<void>,
+  run: (placement: Placement, client: ClusterClient | null) => Promise<void>,
 ) {
   if (asksBroker(context, options)) {
-    return await withCluster(context, { ...options, timeout: undefined }, (client) => run(servedPlacement(client)));
+    return await withCluster(
+      context,
+      { ...options, timeout: undefined },
+      (client) => run(servedPlacement(client), client),
+    );
   }
   const folder = await usedDataFolderOf(context, options);
   await context.giveUp("env", "net");
-  await withStoredPlacement(folder, run);
+  await withStoredPlacement(folder, (placement) => run(placement, null));
 }
 
 export async function cluster(context: CommandContext, options: SourceOptions): Promise<void> {
@@ -125,7 +129,7 @@ export async function brokers(context: CommandContext, options: SourceOptions): 
       ],
       rows.map((one) => [
         one.nodeId,
-        one.state,
+        one.draining && !one.state.startsWith("drain") ? `${one.state}, drained` : one.state,
         one.brokerEpoch,
         one.partitions,
         one.coordinators,

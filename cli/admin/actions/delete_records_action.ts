@@ -31,7 +31,7 @@ export async function deleteRecords(context: CommandContext, options: DeleteReco
     printOutcome(
       context,
       options,
-      await outcomeOf<RecordDeletion>(context, options, (one) => planRecordDeletion(client, one), { cuts }),
+      await outcomeOf<RecordDeletion>(context, options, client, (one) => planRecordDeletion(client, one), { cuts }),
     );
   });
 }

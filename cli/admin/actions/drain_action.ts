@@ -30,12 +30,12 @@ export async function drain(context: CommandContext, nodeId: number, options: Dr
   // Each event is one line.
   const printJson = (json: unknown) => context.terminal.out(`${JSON.stringify(json)}\n`);
   const inMs = (seconds: number | undefined) => seconds && Math.round(seconds * 1000);
-  await withPlacement(context, options, async (placement) => {
+  await withPlacement(context, options, async (placement, client) => {
     const outcome = options.status
       ? await statusOf(placement, nodeId)
       : options.cancel
-      ? await outcomeOf(context, options, (one) => planDrainCancellation(placement, one), { nodeId })
-      : await outcomeOf<Drain>(context, options, (one) => planDrain(placement, one), {
+      ? await outcomeOf(context, options, client, (one) => planDrainCancellation(placement, one), { nodeId })
+      : await outcomeOf<Drain>(context, options, client, (one) => planDrain(placement, one), {
         nodeId,
         timeoutMs: inMs(options.timeout),
         partitionTimeoutMs: inMs(options.partitionTimeout),

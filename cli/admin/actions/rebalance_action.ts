@@ -16,7 +16,11 @@ export interface RebalanceOptions extends SourceOptions {
 export function rebalance(context: CommandContext, options: RebalanceOptions): Promise<void> {
   const { by, release, dryRun, timeout } = options;
   const params: Rebalance = { by, release, dryRun, timeoutMs: timeout && timeout * 1000 };
-  return withPlacement(context, options, async (placement) => {
-    printOutcome(context, options, await outcomeOf(context, options, (one) => planRebalance(placement, one), params));
+  return withPlacement(context, options, async (placement, client) => {
+    printOutcome(
+      context,
+      options,
+      await outcomeOf(context, options, client, (one) => planRebalance(placement, one), params),
+    );
   });
 }

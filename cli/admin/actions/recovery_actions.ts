@@ -56,7 +56,8 @@ export function restore(
     throw new UsageError(["expected --to-datetime TIME, --snapshot SNAPSHOT or --from backup"]);
   }
   const params = { kind: "restore", topic, newName: topic, isDryRun: !options.execute, ...source } as const;
-  return perform(context, options, planCopy, params);
+  // Without --execute, the command has shown what would go.
+  return perform(context, { ...options, yes: true }, planCopy, params);
 }
 
 function sourceOf({ terminal }: CommandContext, options: CopyOptions): Pick<Copy, "from" | "timeMs" | "settings"> {

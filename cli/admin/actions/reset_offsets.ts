@@ -4,6 +4,7 @@
  */
 
 import { planReset, type ResetTarget } from "../../../lib/admin/operations/changes/groups.ts";
+import { carryOut } from "../../../lib/admin/operations/changes/plan.ts";
 import { UsageError } from "../../../lib/base/command_errors.ts";
 import { parseDurationMs } from "../../../lib/base/units.ts";
 import { isoDurationMs } from "../../../lib/config/group_config.ts";
@@ -40,9 +41,10 @@ export async function resetOffsets(context: CommandContext, groupId: string, opt
   if (scopes.length > 1) throw new UsageError([`${scopes.join(" and ")} are mutually exclusive`]);
   await withCluster(context, options, async (client) => {
     const partitions = options.topic ? await topicsAndPartitions(client, options.topic, "--topic") : file;
-    const { resets, effects = [], run } = await planReset(client, { group: groupId, partitions, to });
+    const plan = await planReset(client, { group: groupId, partitions, to });
+    const { resets, effects = [] } = plan;
     const outcome = options.execute
-      ? await withProgress(context.terminal, run)
+      ? await withProgress(context.terminal, (progress) => carryOut(plan, client, progress))
       : { result: resets, lines: [...effects, "nothing was changed: add --execute to apply"] };
     if (!options.export) return printOutcome(context, options, outcome);
     const lines = (outcome.result as typeof resets).map((one) => `${one.topic},${one.partition},${one.newOffset}`);

@@ -1,16 +1,14 @@
 /** Implements `kaas snapshots`. */
 
+import { planSettings } from "../../../lib/admin/operations/changes/settings.ts";
 import { planSnapshot, planSnapshotDeletion } from "../../../lib/admin/operations/changes/snapshots.ts";
-import { alterConfigs, ResourceType } from "../../../lib/admin/operations/configs.ts";
+import { ResourceType } from "../../../lib/admin/operations/configs.ts";
 import { listSnapshots, snapshotContent, snapshotSchedule } from "../../../lib/admin/operations/snapshots.ts";
-import { recoveryCopyLines } from "../../../lib/backup/snapshots/recovery_copies.ts";
-import { counted } from "../../../lib/base/counted.ts";
 import { sizeText, table, timeText } from "../../../lib/base/text_table.ts";
 import type { CommandContext } from "../../command_context.ts";
-import { requireConsent } from "../../consent.ts";
 import { parseInterval } from "../../records/position.ts";
 import { type ConnectedOptions, printResult, withCluster } from "../cluster_options.ts";
-import { perform } from "../perform.ts";
+import { outcomeOf, perform, printOutcome } from "../perform.ts";
 
 type TopicsOptions = ConnectedOptions & { readonly topics?: string[] | undefined };
 
@@ -50,12 +48,11 @@ export async function schedule(
   if (keep !== undefined) changes.set("snapshot.retention.count", String(keep));
   if (topics !== undefined) changes.set("snapshot.topics", topics.join());
   const present = await withCluster(context, options, async (client) => {
-    if (keep !== undefined && !options.yes) {
-      const surplus = (await listSnapshots(client)).filter(({ kind }) => kind === "scheduled").slice(0, -keep);
-      const question = `Permanently delete ${counted(surplus.length, "snapshot")}?`;
-      if (surplus.length > 0) requireConsent(context, options, question, recoveryCopyLines(surplus, []));
+    if (changes.size > 0) {
+      const params = { resources: [{ type: ResourceType.broker, name: "" }], changes: Object.fromEntries(changes) };
+      const outcome = await outcomeOf(context, options, client, (one) => planSettings(client, one), params);
+      printOutcome(context, {}, { ...outcome, lines: [] });
     }
-    if (changes.size > 0) await alterConfigs(client, { type: ResourceType.broker, name: "" }, changes, false);
     return await snapshotSchedule(client);
   });
   printResult(context, options, present, ({ intervalMs, keep, topics }) => {

@@ -81,6 +81,10 @@ export async function abort(
     const keys = await topicsAndPartitions(client, [topic!], "--topic");
     if (keys.length !== 1) throw new UsageError([`--topic: ${topic} is more than one partition, expected TOPIC:P`]);
     const params = { ...keys[0], startOffset: startOffset! };
-    printOutcome(context, options, await outcomeOf(context, options, (one) => planHangingAbort(client, one), params));
+    printOutcome(
+      context,
+      options,
+      await outcomeOf(context, options, client, (one) => planHangingAbort(client, one), params),
+    );
   });
 }

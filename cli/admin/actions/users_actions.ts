@@ -1,8 +1,9 @@
 /** Implements `kaas users`. */
 
 import { resolve } from "node:path";
-import { aclLines, servedAcls } from "../../../lib/admin/operations/acls.ts";
+import { aclLines, type AclSource, servedAcls, storedAcls } from "../../../lib/admin/operations/acls.ts";
 import { effectiveAcls } from "../../../lib/admin/operations/changes/acls.ts";
+import { carryOut } from "../../../lib/admin/operations/changes/plan.ts";
 import { planTopicCreation } from "../../../lib/admin/operations/changes/topics.ts";
 import { planPassword, planUserDeletion } from "../../../lib/admin/operations/changes/users.ts";
 import { clientProperties, type ClientSettings, librdkafkaProperties } from "../../../lib/admin/operations/security.ts";
@@ -15,10 +16,10 @@ import { table } from "../../../lib/base/text_table.ts";
 import { topicNameProblem } from "../../../lib/cluster/topics/topic_name.ts";
 import { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
 import { type Acl, WILDCARD } from "../../../lib/security/authorization/acl.ts";
+import { AclStore } from "../../../lib/security/authorization/acl_store.ts";
 import { randomText } from "../../../lib/security/sasl/scram.ts";
 import { isDescriptor } from "../../../lib/volume/disk/input_file.ts";
 import type { CommandContext } from "../../command_context.ts";
-import { callerOf } from "../caller.ts";
 import { type ConnectedOptions, printResult, withCluster } from "../cluster_options.ts";
 import { askPassword, readPassword } from "../login.ts";
 import { outcomeOf, printOutcome } from "../perform.ts";
@@ -26,6 +27,7 @@ import { withVolumeState } from "../volume_state.ts";
 
 interface UserOptions extends ConnectedOptions {
   readonly data?: string;
+  readonly yes?: true;
   readonly passwordFile?: string;
   readonly produce?: string[];
   readonly consume?: string[];
@@ -75,24 +77,26 @@ export function setPassword(
   }
   const giveUp: CommandContext["giveUp"] = (...rights) =>
     context.giveUp(...rights.filter((one) => one !== "write" || clientFile === undefined));
-  return withUsers({ ...context, giveUp }, options, async (users, session) => {
-    const plan = await planPassword(users, { user, isNew, password: () => password });
+  return withUsers({ ...context, giveUp }, options, async (users, source, session) => {
+    const plan = await planPassword(users, source, { user, isNew, password: () => password });
     const password: string = await newPassword(user, options);
     const files = await clientFiles(options, session!, user, password);
     const created: string[] = [];
     // The user comes last, so that the command can be repeated after a failure.
-    const { lines } = await stopOnFailure(
+    const outcome = await stopOnFailure(
       { stop: async () => void await Promise.all(created.map((path) => Deno.remove(path))) },
       async () => {
         for (const file of files) created.push(await createFile(file));
         if (acls.length > 0) await grant(session!, acls);
-        return await plan.run(() => {});
+        return await carryOut(plan, session?.client ?? null, () => {});
       },
     );
+    // After a lost answer, the files stay: they may have the only copy of the password.
     printOutcome(context, options, {
+      ...outcome,
       result: { user, clientFile, ...acls.length > 0 && { acls } },
       lines: [
-        ...lines,
+        ...outcome.lines,
         ...acls.length > 0 ? aclLines(acls) : [],
         ...files.map(({ advice }) => advice),
       ],
@@ -101,12 +105,12 @@ export function setPassword(
 }
 
 export function remove(context: CommandContext, options: UserOptions, user: string): Promise<void> {
-  return withUsers(context, options, async (users, session) => {
-    const caller = session ? callerOf(session.client, session.settings) : null;
+  return withUsers(context, options, async (users, _, session) => {
+    const client = session?.client ?? null;
     printOutcome(
       context,
       options,
-      await outcomeOf(context, options, (one) => planUserDeletion(users, caller, one), { user }),
+      await outcomeOf(context, options, client, (one) => planUserDeletion(users, client, one), { user }),
     );
   });
 }
@@ -190,9 +194,17 @@ async function newPassword(user: string, { passwordFile, clientFile }: UserOptio
 function withUsers(
   context: CommandContext,
   options: UserOptions,
-  run: (users: Users, session?: Session) => void | Promise<void>,
+  run: (users: Users, acls: AclSource, session?: Session) => void | Promise<void>,
 ): Promise<void> {
   return options.data === undefined
-    ? withCluster(context, options, async (client, settings) => run(await servedUsers(client), { client, settings }))
-    : withVolumeState(context, options.data, async (state) => run(await storedUsers(state)));
+    ? withCluster(
+      context,
+      options,
+      async (client, settings) => run(await servedUsers(client), servedAcls(client), { client, settings }),
+    )
+    : withVolumeState(
+      context,
+      options.data,
+      async (state) => run(await storedUsers(state), storedAcls(await AclStore.load(state))),
+    );
 }

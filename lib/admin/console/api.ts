@@ -56,11 +56,12 @@ export interface Changes {
   deleteTopic: { topic: string };
   /** The offset -1 is the end. */
   deleteRecords: { cuts: (TopicPartition & { offset: number })[] };
-  undeleteTopic: { topic: string; topicId: string; newName: string; settings?: Record<string, string> };
+  undeleteTopic: { topic: string; topicId: string; newName: string; replaces?: boolean; settings?: Record<string, string> };
   purgeTopic: { topic: string; topicId: string };
   createSnapshot: { name: string | null; topics: string[] | null };
   deleteSnapshot: { snapshot: string };
   cloneTopic: { snapshot: string; topic: string; newName: string; settings?: Record<string, string> };
+  restoreTopic: { snapshot: string; topic: string };
   alterSetting: SettingsOwner & { setting: string; value: string | null };
   produce: {
     topic: string;
@@ -92,6 +93,8 @@ export interface Changes {
 }
 
 export interface Preview {
+  /** What the change applies to. */
+  subject: string;
   effects: readonly string[];
   params: object;
   state: string;
@@ -102,6 +105,8 @@ export interface Outcome {
   error?: string;
   lines: readonly string[];
   warnings: readonly string[];
+  /** Whether it may have done more than it says, because an answer was lost. */
+  isInDoubt?: boolean | undefined;
 }
 
 /** A permission. Without a name, on any topic. */
@@ -171,6 +176,8 @@ export interface Broker {
   nodeId: number;
   address: string;
   state: BrokerState;
+  /** Also while the broker does not run. */
+  isDrainOrdered: boolean;
   isController: boolean;
   /** How many of the broker's workers are up. */
   workers: number;

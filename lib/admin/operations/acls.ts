@@ -26,8 +26,7 @@ export interface BrokerPolicy extends AclPolicy {
 export interface AclSource {
   list(): Promise<readonly Acl[]>;
   create(acls: readonly Acl[]): Promise<void>;
-  /** Returns the removed ACLs. */
-  remove(filters: readonly AclFilter[]): Promise<readonly Acl[]>;
+  remove(filters: readonly AclFilter[]): Promise<void>;
   /** Returns the brokers' settings, or null if they cannot be read. */
   policy(): Promise<BrokerPolicy | null>;
 }
@@ -51,9 +50,7 @@ export function servedAcls(client: ClusterClient): AclSource {
     },
     async remove(filters) {
       const reply = await client.any(deleteAclsRequest, deleteAclsResponse, { filters: filters.map(filterToWire) });
-      return reply.filterResults.flatMap((result) => accepted(result).matchingAcls).flatMap((acl) =>
-        aclFromWire(acl) ?? []
-      );
+      reply.filterResults.forEach(accepted);
     },
     async policy() {
       try {
@@ -111,15 +108,7 @@ export function storedAcls(store: AclStore): AclSource {
   return {
     list: () => Promise.resolve(store.acls),
     create: (acls) => alter((present) => [...present, ...acls]),
-    async remove(filters) {
-      const isSelected = (acl: Acl) => filters.some((filter) => matchesAclFilter(filter, acl));
-      let removed: Acl[] = [];
-      await alter((present) => {
-        removed = present.filter(isSelected);
-        return present.filter((acl) => !isSelected(acl));
-      });
-      return removed;
-    },
+    remove: (filters) => alter((present) => present.filter((acl) => !filters.some((one) => matchesAclFilter(one, acl)))),
     policy: () => Promise.resolve(null),
   };
 }

@@ -1,8 +1,8 @@
 /** The backups of a running cluster. Every function throws `BrokerRefusal` or `CommandFailure`. */
 
-import type { RestoreReport } from "../../backup/restore.ts";
 import type { BackupReport, ClusterVerification } from "../../broker/backup/backups.ts";
 import type { Progress } from "../../broker/backup/snapshots/jobs.ts";
+import type { TopicRestoreReport } from "../../broker/backup/topic_restore.ts";
 import { ClusterClient } from "../../network/client/cluster_client.ts";
 import {
   describeBackupRequest,
@@ -49,7 +49,7 @@ export async function restoreBackedUpTopic(
   client: ClusterClient,
   params: Omit<InputOf<typeof restoreTopicRequest>, "jobId">,
   onProgress?: Progress,
-): Promise<RestoreReport> {
+): Promise<TopicRestoreReport> {
   const options = { subject: `topic ${params.newName}`, onProgress };
-  return await runJob(client, restoreTopicRequest, restoreTopicResponse, params, options) as RestoreReport;
+  return await runJob(client, restoreTopicRequest, restoreTopicResponse, params, options) as TopicRestoreReport;
 }

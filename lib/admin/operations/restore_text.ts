@@ -39,7 +39,7 @@ export function retentionLines(topic: RestoredTopic): string[] {
  */
 export function restoreLines(
   verdict: string,
-  { topics, id, takenMs, lacks, unreadBytes, pinProblem, generationProblem }: RestoreReport,
+  { topics, id, increments, takenMs, lacks, unreadBytes, pinProblem, generationProblem }: RestoreReport,
 ): string[] {
   const lacking = omissionLines(lacks);
   return [
@@ -61,6 +61,6 @@ export function restoreLines(
     ),
     "",
     ...liftedRetentionLines(topics),
-    `The records come from base backup ${id} and the incremental backups after it.`,
+    `The records come from base backup ${id}${increments > 0 ? " and the incremental backups after it" : ""}.`,
   ];
 }

@@ -15,7 +15,6 @@ import {
   type SwitchRequest,
 } from "../../backup/repository/promotions.ts";
 import type { BackupSummary } from "../../backup/repository/repository.ts";
-import type { RestoreReport } from "../../backup/restore.ts";
 import type { ClusterFileSource } from "../../backup/snapshots/cluster_files.ts";
 import type { Stores } from "../../backup/store_work.ts";
 import { SAMPLE_BYTES, type VerifiedStore, verifiedStore } from "../../backup/verdict.ts";
@@ -51,7 +50,7 @@ import type { Progress } from "./snapshots/jobs.ts";
 import { Snapshots } from "./snapshots/snapshots.ts";
 import { TopicRecovery } from "./snapshots/topic_recovery.ts";
 import { StoreCheck } from "./store_check.ts";
-import { type RestoreOrder, TopicRestore } from "./topic_restore.ts";
+import { type RestoreOrder, TopicRestore, type TopicRestoreReport } from "./topic_restore.ts";
 
 /** After a failure, the next backup is tried this soon at the latest. */
 const RETRY_MS = 30_000;
@@ -59,6 +58,8 @@ const RETRY_MS = 30_000;
 const URGENT_MS = 5000;
 /** How long a shutdown waits for its last incremental backup. */
 const LAST_INCREMENT_MS = 2000;
+/** How long the restore of a topic waits for an incremental backup. */
+const CATCH_UP_MS = 10_000;
 /** A longer time between two ticks is a pause or a jump of the clock, and ages the backups only by this much. */
 const MAX_TICK_MS = 5000;
 
@@ -427,9 +428,17 @@ export class Backups {
     });
   }
 
-  /** See {@link TopicRestore.restore}. */
-  restoreTopic(params: RestoreOrder, progress?: Progress): Promise<RestoreReport> {
-    return this.#reading.run(async () => await this.#topicRestore.restore((await this.status()).url, params, progress));
+  /** See {@link TopicRestore.restore}. The incremental backups first catch up, unless an earlier state is wanted. */
+  async restoreTopic(params: RestoreOrder, progress?: Progress): Promise<TopicRestoreReport> {
+    // If they cannot, the report says how many records that costs.
+    const isLatest = params.backup === null && params.timeMs < 0;
+    if (isLatest) await finishesWithin(this.options.clock, CATCH_UP_MS, this.#archiveNow().catch(() => {}));
+    return await this.#reading.run(async () => this.#topicRestore.restore((await this.status()).url, params, progress));
+  }
+
+  async #archiveNow(): Promise<void> {
+    await this.#load();
+    if (this.#mayArchive && isContinuous(this.options.config)) await this.#archiver.archive();
   }
 
   /** @param assesses whether to find out what the object store can restore at this moment */

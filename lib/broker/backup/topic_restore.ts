@@ -1,12 +1,12 @@
 /** Restores one topic from a backup into the running cluster. */
 
-import type { Assessment } from "../../backup/assessment.ts";
+import type { Assessment, RecoveryPoint } from "../../backup/assessment.ts";
 import type { BackupLeader } from "../../backup/backup_leader.ts";
 import { findBackups } from "../../backup/catalog.ts";
 import { renewPins } from "../../backup/pins.ts";
 import { SharedProgress } from "../../backup/repository/progress.ts";
 import type { RestoreReport } from "../../backup/restore.ts";
-import { RestoreSource } from "../../backup/restore_source.ts";
+import { incrementCountOf, RestoreSource } from "../../backup/restore_source.ts";
 import type { RetentionReport } from "../../backup/restored_settings.ts";
 import { snapshotIdOf } from "../../backup/snapshots/snapshot_store.ts";
 import { readCoordinators } from "../../backup/snapshots/stored_coordinators.ts";
@@ -26,9 +26,16 @@ import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import type { Platform } from "../../volume/platform.ts";
 import type { Progress } from "./snapshots/jobs.ts";
 import type { Snapshots } from "./snapshots/snapshots.ts";
-import type { TopicRecovery } from "./snapshots/topic_recovery.ts";
+import type { InstalledTopic, TopicRecovery } from "./snapshots/topic_recovery.ts";
 
 export type RestoreOrder = Omit<ValueOf<typeof restoreTopicRequest>, "jobId">;
+
+export interface TopicRestoreReport extends RestoreReport, Pick<InstalledTopic, "former"> {
+  /** The ID that the topic has in the backup. */
+  readonly sourceId: string;
+  /** By partition. Empty if nothing was done, and no topic would be replaced. */
+  readonly endOffsets: readonly number[];
+}
 
 export interface TopicRestoreOptions extends Pick<Platform, "disk" | "clock" | "random"> {
   readonly config: BrokerConfig;
@@ -51,33 +58,40 @@ export class TopicRestore {
    * Makes a topic from a backup. Under its own name, the topic gets its groups' offsets too. Open transactions abort.
    * @param own the URL of the cluster's own repository
    */
-  async restore(own: string | null, params: RestoreOrder, progress?: Progress): Promise<RestoreReport> {
+  async restore(own: string | null, params: RestoreOrder, progress?: Progress): Promise<TopicRestoreReport> {
     const { disk, clock, random, clusterId, folders, topics, topicStore, stores, recovery, snapshots } = this.options;
     const found = await this.#assessTopic(own, params);
     const point = requirePoint(found, params.acceptsLosses || params.validateOnly);
     const { backup: { url, ...backup }, topics: [topic], takenMs, lacks, unreadBytes } = point;
     const { newName: name, configs } = params;
     const replaces = params.replaces ? topics.get(name) : undefined;
-    const report = (retention: RetentionReport, pinProblem: string | null = null) => {
-      const restored = [{ topic: name, partitions: topic.partitionCount, retention }];
-      return { url, id: backup.id, takenMs, lacks, unreadBytes, clusterId, topics: restored, pinProblem };
-    };
+    const report = (retention: RetentionReport, more: Partial<TopicRestoreReport> = {}): TopicRestoreReport => ({
+      url,
+      id: backup.id,
+      increments: incrementCountOf(point),
+      takenMs,
+      lacks,
+      unreadBytes,
+      clusterId,
+      topics: [{ topic: name, partitions: topic.partitionCount, retention }],
+      pinProblem: null,
+      sourceId: topic.topicId,
+      endOffsets: [],
+      former: null,
+      ...more,
+    });
     const planned = await recovery.validate({ name, topic, configs, replaces });
-    if (params.validateOnly) return report(planned);
+    if (params.validateOnly && !replaces) return report(planned);
 
-    const pins = url === own ? [] : [{ url, key: `pins/${random.uuid()}.json`, backup }];
-    const [pinProblem] = await renewPins({ stores, clock }, pins);
-    if (url !== own) {
-      await this.options.backupLeader.update((state) => ({
-        pins: [...state.pins, ...pins],
-        stubs: { ...state.stubs, urls: [...state.stubs.urls, url] },
-      }));
-    }
     // After a crash, this folder is removed like an unfinished snapshot.
     const scratch = snapshotIdOf(clock.wallMs(), random.uuid());
     await using _ = { [Symbol.asyncDispose]: () => snapshots.store.remove(scratch).catch(ignoreDiskError) };
+    const pinProblem = params.validateOnly || url === own ? null : await this.#pin(point.backup);
     const source = await RestoreSource.open({ disk, stores }, point);
     await source.writeClusterFiles(snapshots.store.folderOf(scratch));
+    const endOffsets = Array.from({ length: topic.partitionCount }, (_, at) => source.endOffsetOf(topic.topicId, at));
+    if (params.validateOnly) return report(planned, { endOffsets });
+
     const { committing, offsets: stored } = await readCoordinators(disk, snapshots.store.folderOf(scratch), topic);
     const offsets = stored.map((one) => {
       const endOffset = source.endOfOlder(topic.name, one.partition);
@@ -85,7 +99,7 @@ export class TopicRestore {
     });
     const groups = name === topic.name ? undefined : [];
     if (replaces) await snapshots.take({ kind: "restore", topics: [name], progress });
-    const { retention } = await recovery.install({
+    const { retention, former } = await recovery.install({
       name,
       topic,
       sourceId: topic.topicId,
@@ -100,7 +114,19 @@ export class TopicRestore {
         if (lacks.gaps.some(({ cause }) => cause === "vanished")) await topicStore.deletion.recordDeletion(topic);
       },
     });
-    return report(retention, pinProblem);
+    return report(retention, { pinProblem, endOffsets, former });
+  }
+
+  /** Keeps another cluster's backup from expiring. Resolves to why that has failed, or to null. */
+  async #pin({ url, ...backup }: RecoveryPoint["backup"]): Promise<string | null> {
+    const { stores, clock, random, backupLeader } = this.options;
+    const pin = { url, key: `pins/${random.uuid()}.json`, backup };
+    const [problem = null] = await renewPins({ stores, clock }, [pin]);
+    await backupLeader.update((state) => ({
+      pins: [...state.pins, pin],
+      stubs: { ...state.stubs, urls: [...state.stubs.urls, url] },
+    }));
+    return problem;
   }
 
   /** Finds the last point that has the topic, or the point of the wanted time. */

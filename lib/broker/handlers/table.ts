@@ -3,6 +3,7 @@
 import { createAclsHandler } from "./acls/create_acls.ts";
 import { deleteAclsHandler } from "./acls/delete_acls.ts";
 import { describeAclsHandler } from "./acls/describe_acls.ts";
+import { tryAccessChangeHandler } from "./acls/try_access_change.ts";
 import { apiVersionsHandler } from "./api_versions.ts";
 import { alterUserScramCredentialsHandler } from "./authentication/alter_user_scram_credentials.ts";
 import {
@@ -159,6 +160,7 @@ export function handlersOf(broker: Broker): GuardedHandler[] {
     guard(describeAclsHandler(broker), onCluster("Describe")),
     guard(createAclsHandler(broker), administrator),
     guard(deleteAclsHandler(broker), administrator),
+    guard(tryAccessChangeHandler(broker), administrator),
     guard(describeConfigsHandler(broker), perItem),
     guard(alterConfigsHandler(broker), perItem),
     guard(alterReplicaLogDirsHandler(broker), onCluster("Alter")),

@@ -37,6 +37,8 @@ const plaintext: Connect = async (address) => ({ socket: await connectTcp(addres
 
 /** Routes and retries requests. Must be closed after use. */
 export class ClusterClient {
+  /** How often a request has gone unanswered, also if its retry has succeeded. */
+  connectionFailures = 0;
   readonly #connections = new Map<string, Connection>();
   #metadata: Metadata | null = null;
   /** The brokers last heard of, for when the bootstrap brokers are gone. */
@@ -204,7 +206,12 @@ export class ClusterClient {
       return error instanceof ConnectionFailure && !(error instanceof UnsupportedApi) &&
         (this.#metadata !== null || attempts < 2);
     };
-    return retry(systemClock, run, { backoff: CLIENT_BACKOFF, isRetriable: mayRetry });
+    const attempt = () =>
+      run().catch((error) => {
+        if (error instanceof ConnectionFailure && !(error instanceof UnsupportedApi)) this.connectionFailures++;
+        throw error;
+      });
+    return retry(systemClock, attempt, { backoff: CLIENT_BACKOFF, isRetriable: mayRetry });
   }
 }
 

@@ -9,6 +9,8 @@ import { keysOf, type Leaders } from "./leaders.ts";
 /** The timestamps that select the end and the start of a log. */
 export const LATEST = -1;
 export const EARLIEST = -2;
+/** The start of what tiered storage has left on the broker. */
+export const EARLIEST_LOCAL = -4;
 
 /**
  * Returns the offsets for a time in ms since 1970, in the order of `keys`; −1 where all records are older.

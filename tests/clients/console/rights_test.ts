@@ -8,6 +8,7 @@ import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 import { browserTest, type Tab } from "./browser.ts";
 import { orders, type Served, startServed } from "./served.ts";
 
+const twice = (password) => ({ Password: password, "Password again": password });
 const PASSWORD = "öld:chéddar";
 
 /** The open listener stays, for the test's own use. */
@@ -42,12 +43,12 @@ async function administrator(tab: Tab, broker: Served) {
   await tab.inspect("login");
   await tab.submit({ Password: PASSWORD });
   await tab.go("Access");
-  await tab.act("Create user", { Name: "alice", Password: "first" });
-  await tab.act("Create user", { Name: "bob ", Password: "first" }, /ends with a space/);
-  await tab.act("Create user", { Name: "team:dave", Password: PASSWORD });
+  await tab.act("Create user", { Name: "alice", ...twice("first") });
+  await tab.act("Create user", { Name: "bob ", ...twice("first") }, /ends with a space/);
+  await tab.act("Create user", { Name: "team:dave", ...twice(PASSWORD) });
   await tab.act("Add ACL", { Permission: "deny", User: "alice", Name: "ord*" }, /wildcard only on its own/);
   await tab.act("Grant a role", { User: "bob", "Topics to read": ",", Groups: "g" }, /name is empty/);
-  await tab.act("Set password of alice", { Password: PASSWORD });
+  await tab.act("Set password of alice", twice(PASSWORD));
   await tab.act("Add ACL", { User: "alice", Operation: "write", Name: "ord", Pattern: "prefix" });
   await tab.submit({ User: "alice", Operation: "write", Name: "orders" });
   await tab.sees("Allowed Allow User:alice Write on topic prefix ord");

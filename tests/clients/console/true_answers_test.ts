@@ -68,7 +68,7 @@ async function resets(tab, broker) {
   await tab.fill({ "Reset to": "An offset", Offset: "2e3" });
   await tab.sees(/sums +0 +100 +2000/, "dialog");
   await commit(808);
-  await tab.dialog.locator("[type=submit]").click();
+  await tab.dialog.locator("[type=submit][aria-disabled=false]").click();
   await tab.sees(/sums +0 +808 +2000.*no longer as it was shown/s, "dialog");
   assert.deepEqual(await offsets(), [808]);
   await tab.confirm();
@@ -154,7 +154,7 @@ async function replacedTopic(tab, broker) {
   await tab.sees("has been replaced");
   const change = { kind: "topic", name: "brief", setting: "retention.ms", value: "7" };
   const { body } = await broker.call("alterSetting/preview", change);
-  assert.deepEqual(body.effects, ["Records older than 7 milliseconds are deleted for good."]);
+  assert.deepEqual(body.effects, ["From now on, records older than 7 milliseconds are deleted for good."]);
 }
 
 async function clients(tab) {

@@ -29,14 +29,23 @@ const ROWS = {
   "topics list": KEEPS,
   "topics describe": KEEPS,
   "topics create": KEEPS,
-  "topics alter": NAMED,
+  "topics alter": async (sites) =>
+    online(
+      await withTopic(sites),
+      "topics alter t --config retention.bytes=0",
+      /2 of 2 records/,
+      "configs describe --topic t",
+    ),
   "topics delete": async (sites) => {
     const wire = await withDeletedTopic(sites);
     await wire.createTopic("gone");
     return online(wire, "topics delete gone --purge", /topic gone, which was deleted at/, "topics deleted");
   },
   "topics deleted": KEEPS,
-  "topics undelete": KEEPS,
+  "topics undelete": async (sites) => {
+    const line = "topics undelete gone --config retention.ms=7";
+    return online(await withDeletedTopic(sites), line, /All records of gone are older/, "topics deleted");
+  },
   "topics clone": KEEPS,
   "topics restore": PREVIEWS,
   "groups list": KEEPS,
@@ -67,7 +76,10 @@ const ROWS = {
   },
   "transactions find-hanging": KEEPS,
   "configs describe": KEEPS,
-  "configs alter": NAMED,
+  "configs alter": async (sites) => {
+    const line = "configs alter --all-brokers --set log.retention.bytes=0";
+    return online(await withTopic(sites), line, /t: .* 2 of 2 records/, "configs describe --topic t");
+  },
   "delete-records": async (sites) => {
     const line = "delete-records --topic t --before-offset 1";
     const row = online(await withTopic(sites), line, /t\/0: the records before offset 1/, "topics describe t");

@@ -164,6 +164,16 @@ Deno.test("drain lists the unmoved partitions after --timeout, and stays in effe
   assert.ok(!(await readDrainRequests(realDisk, world.folder)).has(DRAINED));
 });
 
+Deno.test("drain ends at once, and says so, when it is cancelled while it runs", async () => {
+  await using world = await World.make(2);
+  const draining = world.drain("--timeout", "1h");
+  await world.ordered();
+  await world.drain("--cancel");
+  const { code, err } = await draining;
+  assert.match(err, /^[^\n]*the drain was cancelled while it ran, and broker 1 leads 2 partitions[^\n]*\n$/);
+  assert.equal(code, 1);
+});
+
 Deno.test("drain shows a progress bar on a terminal, and erases it at the end", async () => {
   await using world = await World.make(4);
   let drawn = "";

@@ -5,6 +5,8 @@
 
 import assert from "node:assert/strict";
 import { operations } from "../../../lib/admin/console/server/thread.ts";
+import { carryOut } from "../../../lib/admin/operations/changes/plan.ts";
+import { losingClient } from "../../support/clients/losing_client.ts";
 import { orders, startServed } from "../../clients/console/served.ts";
 import { WireClient } from "../../support/brokers/wire_broker.ts";
 import { aclOf } from "../../support/clients/loose_client.ts";
@@ -82,7 +84,7 @@ const STEPS = [
   ],
   [(file) => `delete-records --from-file ${file} --yes`, "deleteRecords", {
     cuts: ["t", "c"].map((topic) => ({ topic, partition: 0, offset: -1 })),
-  }, /t +0 +100.*c\/0: the topic's settings forbid it/s],
+  }, /t +0 +100.*c\/0: the topic's cleanup.policy lacks delete/s],
   ["topics clone t t2 --snapshot s", "cloneTopic", { ...t, newName: "t2", snapshot: "s" }, /t2 created from t/],
   ["topics clone t t --snapshot s", "cloneTopic", { ...t, newName: "t", snapshot: "s" }, /needs a new name/],
   ["topics delete t2 --yes", "deleteTopic", { topic: "t2" }, /can be undeleted until/],
@@ -101,6 +103,7 @@ const STEPS = [
     { ...t, newName: "t", ...fromBackup },
     /t was restored/,
   ],
+  ["topics restore t --snapshot s --execute", "restoreTopic", { ...t, snapshot: "s" }, /drops 0 records.*t restored/s],
   ["snapshots delete s --yes", "deleteSnapshot", { snapshot: "s" }, /deleted/],
   ["snapshots delete s --yes", "deleteSnapshot", { snapshot: "s" }, /no snapshot/],
   ["groups delete g", "deleteGroup", { group: "g" }, /group g deleted/],
@@ -283,4 +286,30 @@ Deno.test("A command and the console say and do the same, also if they fail or s
     assert.equal(general(text), general(`topic n purged\n${err.trim()}`));
     assert.equal(await seenByClients(clicked), await seenByClients(commanded));
   });
+});
+
+Deno.test("If an answer is lost, each change says what the cluster says, or that it may have been made", async (t) => {
+  using store = temporaryFolder();
+  await using site = await startSite(store);
+  for (const [command, name, input, says] of STEPS) {
+    if (name === null) await site.admin(command);
+    if (name === null) continue;
+    await t.step(`${name}: ${says}`, async () => {
+      using losing = losingClient(site.port);
+      const operation = operations.get(name);
+      const params = operation.input.parse(typeof input === "function" ? await input(site) : input);
+      const plan = await (async () => await operation.plan(params, losing.client))().catch((error) => error);
+      if (plan instanceof Error) return assert.match(plan.message, says);
+      assert.match(plan.subject, /\w/);
+      await losing.client.nodeIds();
+      losing.loseNextChange();
+      const outcome = await carryOut(plan, losing.client, () => {}).catch((error) => ({ lines: [error.message] }));
+      const { lines, warnings = [], failures = [], isInDoubt } = outcome;
+      // Two steps send nothing.
+      assert.equal(losing.client.connectionFailures > 0, !/partitions already|ambiguous/.test(says.source));
+      if (isInDoubt) assert.match(failures[0], /may have been made/);
+      else assert.match([...lines, ...warnings].join("\n"), says);
+      assert.equal(failures.length > 0, isInDoubt === true);
+    });
+  }
 });

@@ -6,7 +6,7 @@ import { CommandFailure, UsageError } from "../../../base/command_errors.ts";
 import { KafkaError } from "../../../base/errors.ts";
 import { collectGarbageIfGrown } from "../../../base/observability/garbage.ts";
 import { DiskError } from "../../../volume/disk/disk.ts";
-import { confirmedPlan, previewOf } from "../../operations/changes/plan.ts";
+import { carryOut, confirmedPlan, previewOf } from "../../operations/changes/plan.ts";
 import { type Outcome } from "../api.ts";
 import { jsonReply, type Reply, type Task } from "../gateway/calls.ts";
 import { ConsoleUser } from "./console_user.ts";
@@ -65,8 +65,8 @@ async function operate({ name, body, who, home }: Task & { kind: "operation" }, 
     if (name.endsWith("/preview")) return streams.json(id, await previewOf(await planner(params), params));
     const state = given.state;
     const plan = await (state === undefined ? planner(params) : confirmedPlan(planner, { params, state }));
-    const { lines, warnings = [], failures = [] } = await plan.run(() => {});
-    const outcome: Outcome = { ...failures.length > 0 && { error: failures.join("; ") }, lines, warnings };
+    const { lines, warnings = [], failures = [], isInDoubt } = await carryOut(plan, client, () => {});
+    const outcome: Outcome = { ...failures.length > 0 && { error: failures.join("; ") }, lines, warnings, isInDoubt };
     return streams.json(id, outcome);
   });
 }

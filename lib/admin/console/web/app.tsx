@@ -14,7 +14,7 @@ import { TransactionsPage } from "./pages/transactions.tsx";
 import { VolumePage } from "./pages/volume.tsx";
 import { Actions } from "./parts/action.tsx";
 import { Choice, Field, Form } from "./parts/forms.tsx";
-import { Badge, Loaded, Page, Problem } from "./parts/layout.tsx";
+import { Badge, Loaded, Page, Problem, ShownProblem } from "./parts/layout.tsx";
 import { logIn, LoginNeeded, logOut, useQuery } from "./server.ts";
 
 /** `isOperators`: the section needs the right to describe the cluster. */
@@ -87,7 +87,9 @@ function Frame({ error }: { error: Error | undefined }) {
       </header>
       <main>
         <Problem error={error} />
-        <Actions>{pageAt(path)}</Actions>
+        <ShownProblem.Provider value={error?.message}>
+          <Actions>{pageAt(path)}</Actions>
+        </ShownProblem.Provider>
       </main>
     </div>
   );

@@ -7,8 +7,11 @@ const TOKEN = "kaas.token";
 /** A query that takes this long is reported. It still goes on. */
 const SILENT_MS = 7000;
 
+/** The server has answered that it will not, or cannot, do that. */
+class Refusal extends Error {}
+
 /** The server wants a login with one of these HTTP authentication schemes. */
-export class LoginNeeded extends Error {
+export class LoginNeeded extends Refusal {
   constructor(message: string, readonly schemes: string[]) {
     super(message);
   }
@@ -23,7 +26,7 @@ async function post(name: string, input: unknown, signal: AbortSignal | null = n
   }).catch(() => Promise.reject(new Error("The broker that serves this console does not respond.")));
   if (response.ok) return response;
   const { error, schemes } = await response.json().catch(() => ({ error: `HTTP status ${response.status}` }));
-  throw schemes ? new LoginNeeded(error, schemes) : new Error(error);
+  throw schemes ? new LoginNeeded(error, schemes) : new (response.status < 500 ? Refusal : Error)(error);
 }
 
 export async function query<Name extends keyof Queries>(
@@ -39,9 +42,13 @@ export async function preview<Name extends keyof Changes>(name: Name, input: Cha
 }
 
 /** Makes the change that was previewed, and refreshes all that is shown. */
-export function change(name: keyof Changes, { params, state }: Preview): Promise<Outcome> {
+export function change(name: keyof Changes, { subject, params, state }: Preview): Promise<Outcome> {
+  const doubt = `The answer was lost, so the change of ${subject} may have been made: check before you repeat it.`;
   return post(name, { ...params, state }).then((response) => response.json())
-    .catch((error: Error) => ({ error: error.message, lines: [], warnings: [] }))
+    .catch((error: Error) => {
+      const isInDoubt = !(error instanceof Refusal);
+      return { error: isInDoubt ? `${doubt} ${error.message}` : error.message, lines: [], warnings: [], isInDoubt };
+    })
     .finally(() => dispatchEvent(new Event("refresh")));
 }
 

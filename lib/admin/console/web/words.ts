@@ -47,6 +47,11 @@ export function dateTime(ms: number, start?: number, end?: number): string {
   return local === "–" ? local : `${local.slice(start, end)} ${zones.formatToParts(ms).at(-1)!.value}`;
 }
 
+/** Gives the times in a line of a command in the zone of the tables. */
+export function withLocalTimes(text: string): string {
+  return text.replace(/(?<=^| )\d{4}-\d\d-\d\dT[\d:.]+Z/g, (time) => dateTime(Date.parse(time), 0, 19));
+}
+
 export const timeZone = zones.resolvedOptions().timeZone;
 
 /** Parses the value of a field for a local time. @throws {Error} */

@@ -3,6 +3,7 @@
 import { CommandFailure, UsageError } from "../../../base/command_errors.ts";
 import { counted } from "../../../base/counted.ts";
 import { parseRange } from "../../../base/ip_address.ts";
+import type { ClusterClient } from "../../../network/client/cluster_client.ts";
 import {
   type Acl,
   type AclFilter,
@@ -14,34 +15,33 @@ import {
   WILDCARD,
 } from "../../../security/authorization/acl.ts";
 import { aclLines, type AclSource } from "../acls.ts";
-import { type Caller, refuseLockout } from "./lockout.ts";
+import { lockoutOf } from "./lockout.ts";
 import { nameProblem, unknownUserWarnings } from "./names.ts";
-import type { Plan } from "./plan.ts";
+import { type Plan, shortList } from "./plan.ts";
 
-/** The ACLs of a running cluster, or without `caller` those on a volume. */
+/** The ACLs of a running cluster, or without `client` those on a volume. */
 export interface AclTarget {
   readonly source: AclSource;
-  readonly caller: Caller | null;
+  readonly client: ClusterClient | null;
 }
 
 export interface AclCreation {
   readonly acls: readonly Acl[];
 }
 
-export async function planAclCreation({ source, caller }: AclTarget, params: AclCreation): Promise<Plan> {
+export async function planAclCreation({ source, client }: AclTarget, params: AclCreation): Promise<Plan> {
   const acls = effectiveAcls(params.acls);
-  if (caller && acls.some(({ type }) => type === "cluster")) {
-    await refuseLockout(caller, { acls: (present) => [...present, ...acls] });
-  }
   // The subject of a certificate is no user with a password.
   const users = acls.flatMap(({ principal }) => /^User:(?!\*$|ANONYMOUS$)([^=]+)$/.exec(principal)?.[1] ?? []);
   return {
+    subject: subjectOf(acls),
+    loss: await lockoutOf(client, { added: acls }),
     async run() {
       await source.create(acls);
       return {
         result: acls,
         lines: aclLines(acls),
-        warnings: caller ? await unknownUserWarnings(caller.client, users) : [],
+        warnings: client ? await unknownUserWarnings(client, users) : [],
       };
     },
   };
@@ -87,22 +87,25 @@ export interface AclRemoval {
 
 /** Only what was listed goes, even if ACLs are added meanwhile. */
 export async function planAclRemoval(
-  { source, caller }: AclTarget,
+  { source, client }: AclTarget,
   { filters }: AclRemoval,
 ): Promise<Plan> {
   const isDoomed = (acl: Acl) => filters.some((filter) => matchesAclFilter(filter, acl));
   const doomed = (await source.list()).filter(isDoomed);
   if (doomed.length === 0) throw new CommandFailure("no ACL matches; see kaas acls list");
-  if (caller && doomed.some(({ type }) => type === "cluster")) {
-    await refuseLockout(caller, { acls: (present) => present.filter((acl) => !isDoomed(acl)) });
-  }
+  const lockout = await lockoutOf(client, { removed: doomed });
   const isWide = filters.some(({ principal, name = WILDCARD }) => principal === EVERY_USER || name === WILDCARD);
   return {
-    question: isWide ? `Remove ${counted(doomed.length, "ACL")}?` : undefined,
+    subject: subjectOf(doomed),
+    loss: lockout ?? (isWide ? { question: `Remove ${counted(doomed.length, "ACL")}?`, effects: [] } : null),
     effects: aclLines(doomed),
     async run() {
-      const result = await source.remove(doomed);
-      return { result, lines: [`removed ${counted(result.length, "ACL")}`, ...aclLines(result)] };
+      await source.remove(doomed);
+      return { result: doomed, lines: [`removed ${counted(doomed.length, "ACL")}`, ...aclLines(doomed)] };
     },
   };
+}
+
+function subjectOf(acls: readonly Acl[]): string {
+  return `the ACLs of ${shortList([...new Set(acls.map(({ principal }) => principal))]).join(", ")}`;
 }

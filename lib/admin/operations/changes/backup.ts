@@ -13,9 +13,11 @@ export interface BackupRun {
 
 export function planBackup(client: ClusterClient, { acceptsLosses }: BackupRun): Plan {
   return {
-    effects: acceptsLosses
-      ? ["Records and topics that the volume has lost, and that cannot be healed, are given up for good."]
-      : [],
+    subject: "the backup",
+    loss: !acceptsLosses ? null : {
+      question: "Give up what the volume has lost?",
+      effects: ["Records and topics that the volume has lost, and that cannot be healed, are given up for good."],
+    },
     async run(progress) {
       const result = await runBackup(client, acceptsLosses, progress);
       const { id, bytes, uploadedBytes, problems } = result;
@@ -35,7 +37,11 @@ export interface Verification {
 }
 
 export function planVerification(client: ClusterClient, { backup }: Verification): Plan {
-  return { run: async (progress) => verificationOutcome(await verifyServedBackup(client, backup, progress)) };
+  return {
+    subject: backup === null ? "the backup" : `base backup ${backup}`,
+    loss: null,
+    run: async (progress) => verificationOutcome(await verifyServedBackup(client, backup, progress)),
+  };
 }
 
 /** @param found `unreadableStubs` are the remote segments on the volume that cannot be read back */

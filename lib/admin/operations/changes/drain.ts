@@ -4,8 +4,8 @@ import { systemClock, until } from "../../../base/clock.ts";
 import { counted } from "../../../base/counted.ts";
 import type { DrainState, Placement } from "../../../cluster/controller/placement.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
-import { forgetBroker } from "../served_cluster.ts";
-import type { Plan } from "./plan.ts";
+import { forgetBroker, servedPlacement } from "../served_cluster.ts";
+import { type Plan, shortList } from "./plan.ts";
 
 const POLL_INTERVAL_MS = 50;
 
@@ -24,15 +24,17 @@ export interface Drain extends OfBroker {
 export function planDrain(placement: Placement, params: Drain): Plan {
   const { nodeId, timeoutMs = 60_000, partitionTimeoutMs = 10_000, retries = 2 } = params;
   return {
+    subject: `broker ${nodeId}`,
+    loss: null,
     effects: [
       "The broker's partitions move to the others, and no data is copied.",
-      "It stays drained, also after a restart, until you cancel the drain.",
+      "It stays drained, also after a restart, until you cancel the drain or forget the broker.",
     ],
     async run(progress) {
       const before = await placement.drain({ nodeId, action: "start", partitionTimeoutMs });
       const total = before.names.length;
       const timeouts = new MoveTimeouts(partitionTimeoutMs * (1 + retries));
-      let left = before;
+      let left = { ...before, wasOrdered: true };
       timeouts.observe(left);
       await until(systemClock, async () => {
         const now = await placement.drain({ nodeId, action: "status" });
@@ -44,14 +46,16 @@ export function planDrain(placement: Placement, params: Drain): Plan {
         );
         if (length !== left.names.length) params.onMoved?.({ nodeId, moved: total - length, left: length, moving });
         left = now;
-        return length <= timeouts.givenUp.size;
+        return !now.wasOrdered || length <= timeouts.givenUp.size;
       }, { intervalMs: POLL_INTERVAL_MS, timeoutMs });
       const remaining = left.names.map((partition) => ({ partition, why: timeouts.reasonFor(partition, nodeId) }));
-      const result = { nodeId, drained: remaining.length === 0, moved: total - remaining.length, remaining };
+      const result = { nodeId, drained: left.wasOrdered && remaining.length === 0, moved: total - remaining.length, remaining };
       if (result.drained) return { result, lines: [`broker ${nodeId} is drained: ${countedDuties(before)} moved`] };
-      const failure = `broker ${nodeId} still leads ${countedDuties(left)}:\n` +
-        remaining.map(({ partition, why }) => `  ${partition}: ${why}\n`).join("") +
-        "the drain stays in effect, see --status and --cancel";
+      const reasons = shortList(remaining.map(({ partition, why }) => `${partition}: ${why}`));
+      const failure = left.wasOrdered
+        ? `broker ${nodeId} still leads ${countedDuties(left)}:\n${reasons.map((one) => `  ${one}\n`).join("")}` +
+          "the drain stays in effect, see --status and --cancel"
+        : `the drain was cancelled while it ran, and broker ${nodeId} leads ${countedDuties(left)}`;
       return { result, lines: [], failures: [failure] };
     },
   };
@@ -59,6 +63,8 @@ export function planDrain(placement: Placement, params: Drain): Plan {
 
 export function planDrainCancellation(placement: Placement, { nodeId }: OfBroker): Plan {
   return {
+    subject: `broker ${nodeId}`,
+    loss: null,
     effects: ["The broker will be assigned partitions again."],
     async run() {
       const { wasOrdered } = await placement.drain({ nodeId, action: "cancel" });
@@ -68,12 +74,17 @@ export function planDrainCancellation(placement: Placement, { nodeId }: OfBroker
   };
 }
 
-export function planForgetting(client: ClusterClient, { nodeId }: OfBroker): Plan {
+export async function planForgetting(client: ClusterClient, { nodeId }: OfBroker): Promise<Plan> {
+  // A refusal is left to the request itself, which Apache Kafka has too.
+  const drain = await servedPlacement(client).drain({ nodeId, action: "status" }).catch(() => null);
+  const warnings = drain?.wasOrdered ? ["Its drain ends: if it joins again, it is assigned partitions."] : [];
   return {
-    effects: ["The broker is unregistered. No data is lost, and it can join again."],
+    subject: `broker ${nodeId}`,
+    loss: null,
+    effects: ["The broker is unregistered. No data is lost, and it can join again.", ...warnings],
     async run() {
       await forgetBroker(client, nodeId);
-      return { result: { nodeId }, lines: [`broker ${nodeId} is forgotten`] };
+      return { result: { nodeId }, lines: [`broker ${nodeId} is forgotten`], warnings };
     },
   };
 }

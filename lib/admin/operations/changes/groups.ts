@@ -12,7 +12,7 @@ import { EARLIEST, LATEST, offsetsAt } from "../../../network/client/offsets.ts"
 import { partitionKey } from "../../../partition_state.ts";
 import { commitOffsets, committedOffsets, deleteGroup, describeGroup, OffsetsRefused } from "../groups.ts";
 import { setStartOffsets, sharePositions } from "../queues/share_offsets.ts";
-import { type Plan, StalePreview } from "./plan.ts";
+import { type Plan, shortList, StalePreview } from "./plan.ts";
 
 /** The position to reset offsets to. `offsets` has one for each partition, in their order. */
 export type ResetTarget =
@@ -66,6 +66,8 @@ export async function planReset(
   const shifts = resets.map(({ currentOffset, newOffset }, index) => newOffset - inLog(currentOffset ?? 0, index));
   const total = (sign: number) => shifts.reduce((sum, shift) => sum + Math.max(0, sign * shift), 0);
   return {
+    subject: `group ${group}`,
+    loss: null,
     resets,
     effects: [
       ...resetLines(resets),
@@ -140,6 +142,8 @@ export interface GroupDeletion {
 
 export function planGroupDeletion(client: ClusterClient, { groups }: GroupDeletion): Plan {
   return {
+    subject: `group ${shortList(groups).join(", ")}`,
+    loss: null,
     effects: ["The committed offsets are deleted too. That cannot be undone."],
     async run() {
       const result = await Array.fromAsync(groups, async (groupId) => {

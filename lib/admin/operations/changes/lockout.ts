@@ -1,55 +1,41 @@
-/** Refuses a change of users or ACLs after which nobody could change them again. On a volume, anything may be changed. */
+/** Keeps a person from a change of users or ACLs that they could not undo. On a volume, anything may be changed. */
 
 import { CommandFailure } from "../../../base/command_errors.ts";
-import { ErrorCode } from "../../../base/errors.ts";
-import { BrokerRefusal } from "../../../network/client/broker_refusal.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
-import { type Acl, CLUSTER } from "../../../security/authorization/acl.ts";
-import { AclTable } from "../../../security/authorization/acl_table.ts";
-import { principalOf, servedAcls } from "../acls.ts";
-import { servedUsers } from "../users.ts";
-
-/** A connection to a running cluster. */
-export interface Caller {
-  readonly client: ClusterClient;
-  /** Who has logged in, if that is known. */
-  readonly user: string | null;
-}
+import { tryAccessChangeRequest, tryAccessChangeResponse } from "../../../protocol/messages/try_access_change.ts";
+import type { Acl } from "../../../security/authorization/acl.ts";
+import { aclToWire } from "../../../security/authorization/acl_wire.ts";
+import { requireSuccess } from "../jobs.ts";
+import type { Loss } from "./plan.ts";
 
 interface AccessChange {
+  readonly added?: readonly Acl[];
+  readonly removed?: readonly Acl[];
   readonly deletedUser?: string;
-  acls?(present: readonly Acl[]): readonly Acl[];
 }
 
-/** An administrator has Alter on the cluster. @throws {CommandFailure} */
-export async function refuseLockout({ client, user }: Caller, { deletedUser, acls }: AccessChange): Promise<void> {
-  const source = servedAcls(client);
-  const before = await source.list().catch((error) => {
-    if (error instanceof BrokerRefusal && error.code === ErrorCode.SECURITY_DISABLED) return null;
-    throw error;
-  });
-  const known = before === null ? { superUsers: [], allowsWithoutAcl: true } : await source.policy();
-  const policy = known ?? { superUsers: [], allowsWithoutAcl: false };
-  // A name in a rule may belong to nobody. So if the caller is known, only those count who are sure to be able to log in.
-  const principals = user === null
-    ? [...policy.superUsers, "User:ANONYMOUS", ...(before ?? []).map(({ principal }) => principal)]
-    : [user, ...(await servedUsers(client)).mechanisms.keys()].map(principalOf);
-  const hasAdministrator = (all: readonly Acl[], without?: string) => {
-    const rules = all.filter(({ type }) => type === "cluster");
-    const table = new AclTable(rules, policy);
-    const hosts = [
-      "",
-      ...rules.filter(({ permission }) => permission === "Allow").map(({ host }) => host.split("/")[0]),
-    ];
-    return principals.some((principal) =>
-      principal !== without &&
-      hosts.some((host) => table.explain({ principal, host }, "Alter", "cluster", CLUSTER).isAllowed)
-    );
-  };
-  const after = acls?.(before ?? []) ?? before ?? [];
-  if (!hasAdministrator(before ?? []) || hasAdministrator(after, deletedUser && principalOf(deletedUser))) return;
+/**
+ * Asks a broker, since only that knows who the caller is, from which address, and who the super users are.
+ * @param client null on a volume
+ * @returns the loss if only another user could undo the change
+ * @throws {CommandFailure} if nobody could
+ */
+export async function lockoutOf(client: ClusterClient | null, change: AccessChange): Promise<Loss | null> {
+  if (client === null) return null;
+  const [nodeId] = await client.nodeIds();
+  // Apache Kafka cannot tell.
+  if (!await client.serves(nodeId, tryAccessChangeRequest)) return null;
+  const onCluster = (acls: readonly Acl[] = []) => acls.filter(({ type }) => type === "cluster").map(aclToWire);
+  const request = { ...change, added: onCluster(change.added), removed: onCluster(change.removed) };
+  const reply = await client.node(nodeId, tryAccessChangeRequest, tryAccessChangeResponse, request);
+  const { callerMayUndo, otherAdministrator } = requireSuccess(change.deletedUser ? "users" : "ACLs", reply, "Alter");
+  if (callerMayUndo) return null;
+  if (otherAdministrator !== null) {
+    const effects = [`You could not undo this. ${otherAdministrator} could.`];
+    return { question: "Give up the administration of this cluster?", effects };
+  }
   throw new CommandFailure(
-    "this would lock out the last administrator; first give another user the permission Alter on the cluster, " +
-      "or make the change on the volume with --data",
+    "this would lock you out, and perhaps the last administrator; have another user with Alter and Describe on the " +
+      "cluster make the change, or make it on the volume with --data",
   );
 }

@@ -4,7 +4,9 @@
  */
 
 import { CommandFailure } from "../../../base/command_errors.ts";
+import { KafkaError } from "../../../base/errors.ts";
 import { exactJson } from "../../../base/int64.ts";
+import type { ClusterClient } from "../../../network/client/cluster_client.ts";
 
 /** What an operation has done, in lines for people. */
 export interface Outcome {
@@ -14,21 +16,34 @@ export interface Outcome {
   readonly warnings?: readonly string[];
   /** Why the operation has not done everything. */
   readonly failures?: readonly string[];
+  /** Whether it may have done more than it says. */
+  readonly isInDoubt?: boolean;
 }
 
 /** @param fraction of the work that is done, if that is known */
 export type Progress = (text: string, fraction?: number) => void;
 
+/** What a change destroys. A command asks the question first, unless one of its flags has given the answer. */
+export interface Loss {
+  readonly question: string;
+  /** What goes. */
+  readonly effects: readonly string[];
+  /** Whether the effects have figures that follow the traffic. A confirmation then holds while the question does. */
+  readonly isEstimate?: boolean;
+}
+
 export interface Plan<Params = never> {
-  /** Each lasting effect that the parameters do not spell out. */
+  /** What the change applies to, such as `group billing`. */
+  readonly subject: string;
+  /** Null if no record, copy of records or access to the cluster goes, and nothing that the parameters do not name. */
+  readonly loss: Loss | null;
+  /** Each other lasting effect that the parameters do not spell out. */
   readonly effects?: readonly string[];
-  /** Set if a command must ask first. */
-  readonly question?: string | undefined;
   /** The parameters with what moves replaced by its present value, such as the end of a log by an offset. */
   readonly pinned?: Params;
   /** What else must stay as it is, such as the ID of a topic. */
   readonly basis?: unknown;
-  /** @throws {CommandFailure | KafkaError} if nothing was done */
+  /** Call it through {@link carryOut}. @throws {CommandFailure | KafkaError} if nothing was done */
   run(progress: Progress): Promise<Outcome>;
 }
 
@@ -37,6 +52,7 @@ export type Planner<Params> = (params: Params) => Plan<Params> | Promise<Plan<Pa
 
 /** What a person is shown, and the state that it was made from. */
 export interface Preview<Params> {
+  readonly subject: string;
   readonly effects: readonly string[];
   readonly params: Params;
   readonly state: string;
@@ -49,20 +65,64 @@ export class StalePreview extends CommandFailure {
   }
 }
 
+/** Returns what several parts of one change destroy together. */
+export function jointLoss(parts: readonly (Loss | null)[]): Loss | null {
+  const losses = parts.filter((one) => one !== null);
+  return losses.length === 0 ? null : {
+    question: losses.map(({ question }) => question).join(" "),
+    effects: losses.flatMap(({ effects }) => effects),
+    isEstimate: losses.some(({ isEstimate }) => isEstimate),
+  };
+}
+
+/** Returns all that a person should read before the plan runs. */
+export function effectsOf({ loss, effects = [] }: Plan<unknown>): string[] {
+  return [...loss?.effects ?? [], ...effects];
+}
+
 export async function previewOf<Params>(plan: Plan<Params>, params: Params): Promise<Preview<Params>> {
-  const { effects = [], basis = null, pinned = params } = plan;
-  const digest = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(exactJson([effects, basis])));
-  return { effects, params: pinned, state: new Uint8Array(digest).toHex() };
+  const { subject, loss, effects = [], basis = null, pinned = params } = plan;
+  const confirmed = exactJson([loss?.isEstimate ? loss.question : loss, effects, basis]);
+  const digest = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(confirmed));
+  return { subject, effects: effectsOf(plan), params: pinned, state: new Uint8Array(digest).toHex() };
 }
 
 /** Plans again what a person has confirmed. @throws {StalePreview} if that would now do something else */
 export async function confirmedPlan<Params>(
   planner: Planner<Params>,
-  { params, state }: Omit<Preview<Params>, "effects">,
+  { params, state }: Pick<Preview<Params>, "params" | "state">,
 ): Promise<Plan<Params>> {
   const plan = await planner(params);
   if ((await previewOf(plan, params)).state !== state) throw new StalePreview();
   return plan;
+}
+
+/**
+ * Runs a plan. A request whose answer is lost is sent again, and may then be refused because the first one has worked. So
+ * after a lost answer, no failure proves that nothing was done.
+ * @param client null for a change on the volume
+ */
+export async function carryOut(
+  plan: Pick<Plan, "subject" | "run">,
+  client: ClusterClient | null,
+  progress: Progress,
+): Promise<Outcome> {
+  // A cluster that cannot be reached at all has certainly not been changed.
+  await client?.nodeIds();
+  const before = client?.connectionFailures;
+  const outcome = await plan.run(progress).catch((error): Outcome => {
+    const isExpected = error instanceof CommandFailure || error instanceof KafkaError;
+    if (!isExpected || client?.connectionFailures === before) throw error;
+    return { result: null, lines: [], failures: [error.message] };
+  });
+  if (!outcome.failures?.length || client?.connectionFailures === before) return outcome;
+  const doubt = `an answer was lost, so the change of ${plan.subject} may have been made: check before you repeat it`;
+  return { ...outcome, failures: [doubt, ...outcome.failures], isInDoubt: true };
+}
+
+/** Names the first few of many things. */
+export function shortList(names: readonly string[], most = 10): string[] {
+  return names.length <= most ? [...names] : [...names.slice(0, most - 1), `and ${names.length - most + 1} more`];
 }
 
 /** Tries each item in turn, also after a failure. */

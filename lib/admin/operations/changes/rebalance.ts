@@ -18,6 +18,8 @@ export function planRebalance(placement: Placement, params: Rebalance): Plan {
   const { release, dryRun = false, timeoutMs = 60_000 } = params;
   const measure = params.by === "load" ? "throughput" : "number of partitions";
   return {
+    subject: "the cluster",
+    loss: null,
     effects: [
       ...params.by ? [`From now on, the cluster balances by ${measure}, also when brokers join or leave.`] : [],
       ...release ? ["All leaders that were chosen by hand are forgotten."] : [],

@@ -12,11 +12,16 @@ import { findOffsets, LATEST } from "../../../network/client/offsets.ts";
 import { partitionKey } from "../../../partition_state.ts";
 import { deleteRecordsRequest, deleteRecordsResponse } from "../../../protocol/messages/delete_records.ts";
 import { existingTopics } from "../partitions.ts";
-import type { Plan } from "./plan.ts";
+import { type Plan, shortList } from "./plan.ts";
 import { remainingCopies } from "./remaining_copies.ts";
 
 /** The first offset of a partition to keep; {@link LATEST} keeps nothing. */
 export type Cut = TopicPartition & { readonly offset: number };
+
+/** DeleteRecords has no error messages. */
+const REASONS: Readonly<Record<number, string>> = {
+  [ErrorCode.POLICY_VIOLATION]: "the topic's cleanup.policy lacks delete; add that, or remove keys with tombstones",
+};
 
 export interface RecordDeletion {
   readonly cuts: readonly Cut[];
@@ -36,8 +41,11 @@ export async function planRecordDeletion(client: ClusterClient, params: RecordDe
   const pinned = params.cuts.map((cut) => cut.offset === LATEST ? { ...cut, offset: ends.get(cut) ?? LATEST } : cut);
   const cuts = pinned.filter((_, at) => ends.has(params.cuts[at]));
   return {
-    question: `Permanently delete records of ${counted(cuts.length, "partition")}?`,
-    effects: cuts.map((cut) => `${partitionKey(cut)}: the records before offset ${cut.offset} are deleted`),
+    subject: `topic ${shortList(topics.map(({ name }) => name!)).join(", ")}`,
+    loss: {
+      question: `Permanently delete records of ${counted(cuts.length, "partition")}?`,
+      effects: cuts.map((cut) => `${partitionKey(cut)}: the records before offset ${cut.offset} are deleted`),
+    },
     pinned: { cuts: pinned },
     basis: topics.map(({ topicId }) => topicId),
     async run() {
@@ -69,7 +77,7 @@ async function deleteRecords(client: ClusterClient, cuts: readonly Cut[]) {
         const key = keysOf(led, name).get(partitionIndex)!;
         if (errorCode === ErrorCode.NONE) starts.set(key, lowWatermark);
         else if (isRetriable(errorCode)) return { key, errorCode };
-        else failures.push(new BrokerRefusal(partitionKey(key), errorCode, null, "Delete").message);
+        else failures.push(new BrokerRefusal(partitionKey(key), errorCode, REASONS[errorCode], "Delete").message);
         return [];
       })
     );

@@ -5,14 +5,16 @@ import { ACCEPT_DATA_LOSS } from "../../../base/advice.ts";
 import { CommandFailure, UsageError } from "../../../base/command_errors.ts";
 import { counted } from "../../../base/counted.ts";
 import { ErrorCode } from "../../../base/errors.ts";
-import { tableLines } from "../../../base/text_table.ts";
+import { durationText, tableLines } from "../../../base/text_table.ts";
 import { activeGroupsText } from "../../../broker/backup/snapshots/active_groups.ts";
 import type { CloneReport } from "../../../broker/backup/snapshots/topic_recovery.ts";
+import type { TopicRestoreReport } from "../../../broker/backup/topic_restore.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
 import { restoreBackedUpTopic } from "../backup.ts";
 import { restoreLines, retentionLines } from "../restore_text.ts";
 import { cloneTopic, deletedTopicLines, listDeletedTopics, undeleteTopic } from "../snapshots.ts";
-import type { Outcome, Plan } from "./plan.ts";
+import type { Plan, Progress } from "./plan.ts";
+import { countAfter, SOON_MS, type Span, spansOf } from "./record_counts.ts";
 import { configsOf, type Settings } from "./settings.ts";
 
 const LIFTED_RETENTION =
@@ -48,15 +50,29 @@ export async function planUndeletion(client: ClusterClient, params: Undeletion):
     const lines = deletedTopicLines(found);
     throw new CommandFailure([`several deleted topics are named ${topic}: choose one with --id`, ...lines].join("\n"));
   }
-  const isTaken = !replaces && (await client.metadata([newName])).topics[0].errorCode === ErrorCode.NONE;
-  if (isTaken) {
+  const [present] = (await client.metadata([newName])).topics;
+  const isTaken = present.errorCode === ErrorCode.NONE;
+  if (isTaken && !replaces) {
     throw new CommandFailure(
-      `topic ${newName} already exists: choose another name (--as NAME), or delete it first (--replace)`,
+      `topic ${newName} already exists: choose another name (--as NAME), or replace that topic (--replace)`,
     );
   }
   const order = { topic, topicId: found[0].topicId, newName, replaces, configs: configsOf(params.settings) };
+  const retentionMs = Number(order.configs.find(({ name }) => name === "retention.ms")?.value);
+  // No record is newer than the deletion, and the deleted topic goes once it is back.
+  const expires = retentionMs >= 0 && found[0].deletedMs + retentionMs < Date.now() + SOON_MS;
   return {
-    effects: [`${topic} comes back with its records, its settings and its groups' offsets.`, LIFTED_RETENTION],
+    subject: `the deleted topic ${topic}`,
+    loss: !expires ? null : {
+      question: `Let the records of ${topic} expire?`,
+      effects: [`All records of ${topic} are older than ${durationText(retentionMs)}, and are deleted for good.`],
+    },
+    effects: [
+      `${topic} comes back with its records, its settings and its groups' offsets.`,
+      ...isTaken ? [`The present ${newName} is deleted.`] : [],
+      LIFTED_RETENTION,
+    ],
+    basis: isTaken ? present.topicId : null,
     async run(progress) {
       const result = await undeleteTopic(client, order, progress);
       const left = counted(result.leftGroupCount, "group");
@@ -83,59 +99,100 @@ export interface Copy extends Recovery {
     | { readonly url: string | null; readonly backup: string | null; readonly acceptsLosses?: boolean | undefined };
 }
 
+/** What a broker has done for a copy, or would do. */
+interface Attempt {
+  readonly report: CloneReport | TopicRestoreReport;
+  /** The end offsets of the copy; null if they are not offsets of the topic that it replaces. */
+  readonly ends: readonly number[] | null;
+  lines(dropped: readonly string[]): string[];
+  readonly warnings?: readonly string[];
+}
+
 export async function planCopy(client: ClusterClient, params: Copy): Promise<Plan> {
-  const { kind, topic, newName, timeMs = -1, isDryRun: validateOnly = false, from } = params;
+  const { kind, topic, newName, timeMs = -1, isDryRun = false, from } = params;
   if (kind === "clone" && topic === newName) {
     throw new UsageError(["a clone needs a new name; kaas topics restore replaces a topic"]);
   }
-  const order = { topic, newName, timeMs, validateOnly, configs: configsOf(params.settings) };
+  const order = { topic, newName, timeMs, configs: configsOf(params.settings) };
   const { topics } = await client.metadata(kind === "restore" ? [topic] : []);
   const replaced = topics.find(({ errorCode }) => errorCode === ErrorCode.NONE);
-  const effects = [
-    ...replaced ? [`The present ${topic} is deleted, and its groups go back to the restored offsets.`] : [],
-    ..."backup" in from && from.backup ? [`What was written after base backup ${from.backup} is left out.`] : [],
-    ..."backup" in from && from.acceptsLosses ? ["The records that the backup lacks are given up."] : [],
-    LIFTED_RETENTION,
-  ];
+  const replaces = kind === "restore";
+  const attempt = async (validateOnly: boolean, progress?: Progress): Promise<Attempt> => {
+    if ("backup" in from) {
+      const given = { ...order, ...from, replaces, validateOnly, acceptsLosses: from.acceptsLosses && !validateOnly };
+      const report = await restoreBackedUpTopic(client, given, progress);
+      const ends = report.sourceId === replaced?.topicId ? report.endOffsets : null;
+      return { report, ends, lines: (dropped) => backupLines(params, report, dropped) };
+    }
+    const { snapshot, groups = [] } = from;
+    const report = await cloneTopic(client, { ...order, snapshot, groups, validateOnly }, progress);
+    const ends = report.partitions.map(({ endOffset }) => endOffset);
+    if (replaces) return { report, ends, lines: (dropped) => rewindLines(report, dropped) };
+    return { report, ends, lines: () => cloneLines(params, report), warnings: absentGroups(topic, groups, report) };
+  };
+  /** Says what the replaced topic has that the restored one lacks. */
+  const droppedLines = ({ report, ends }: Attempt, before: readonly Span[] | null): string[] => {
+    if (!replaced) return [];
+    const spans = report.former ?? before;
+    const amount = spans === null ? "an unknown number of records" : counted(countAfter(spans, ends ?? []), "record");
+    const which = ends === null ? ", which is another topic than that in the backup" : "";
+    return [`This drops ${amount} of ${topic}${which}.`];
+  };
+  const trial = replaced || isDryRun ? await attempt(true) : null;
+  const spans = replaced ? await spansOf(client, replaced) : null;
+  const dropped = trial ? droppedLines(trial, spans) : [];
+  const givenUp = "backup" in from && from.acceptsLosses ? ["The records that the backup lacks are given up."] : [];
   return {
-    effects,
+    subject: `topic ${topic}`,
+    loss: !replaced || isDryRun ? null : {
+      question: `Replace ${topic}?`,
+      effects: [`The present ${topic} is deleted, and its groups go back to the restored offsets.`, ...dropped],
+      isEstimate: true,
+    },
+    effects: [
+      ..."backup" in from && from.backup ? [`What was written after base backup ${from.backup} is left out.`] : [],
+      ...givenUp,
+      LIFTED_RETENTION,
+    ],
     basis: replaced?.topicId,
     async run(progress) {
-      if ("snapshot" in from) {
-        const { snapshot, groups = [] } = from;
-        const report = await cloneTopic(client, { ...order, snapshot, groups }, progress);
-        return kind === "clone" ? cloneOutcome(params, groups, report) : { result: report, lines: rewindLines(report) };
-      }
-      const result = await restoreBackedUpTopic(client, { ...order, ...from, replaces: kind === "restore" }, progress);
-      const flags = omissionLines(result.lacks).length === 0 ? "--execute" : `--execute and ${ACCEPT_DATA_LOSS}`;
-      const advice = validateOnly ? [`Nothing was changed. Add ${flags} to restore the topic.`] : [];
-      const verdict = `Topic ${newName} ${validateOnly ? "can be" : "was"} restored`;
-      const deletion = replaced && !validateOnly ? [`The former ${topic} was deleted.`] : [];
-      return { result, lines: [...restoreLines(verdict, result), ...deletion, ...advice] };
+      const done = isDryRun ? trial! : await attempt(false, progress);
+      return { result: done.report, lines: done.lines(droppedLines(done, spans)), warnings: done.warnings };
     },
   };
 }
 
-function cloneOutcome({ topic, newName }: Copy, groups: readonly string[], report: CloneReport): Outcome {
-  const { partitions, snapshot, offsets, shareGroups } = report;
-  const copied = new Set([...offsets.map(({ groupId }) => groupId), ...shareGroups]);
-  const source = snapshot ? `${topic} in snapshot ${snapshot}` : topic;
-  return {
-    result: report,
-    lines: [
-      `topic ${newName} created from ${source}, with ${counted(partitions.length, "partition")}`,
-      ...olderRecordsLines(report),
-      ...retentionLines(report),
+function backupLines({ newName, isDryRun }: Copy, report: TopicRestoreReport, dropped: readonly string[]): string[] {
+  const flags = omissionLines(report.lacks).length === 0 ? "--execute" : `--execute and ${ACCEPT_DATA_LOSS}`;
+  return [
+    ...restoreLines(`Topic ${newName} ${isDryRun ? "can be" : "was"} restored`, report),
+    ...dropped,
+    ...isDryRun ? [`Nothing was changed. Add ${flags} to restore the topic.`] : [
+      ...dropped.length > 0 ? [`The former ${newName} was deleted${report.former ? ", and can be undeleted" : ""}.`] : [],
+      "The brokers download the records in the background, and read them from the backup until then.",
     ],
-    warnings: Array.from(new Set(groups).difference(copied), (group) => `Group ${group} has no offsets in ${topic}.`),
-  };
+  ];
+}
+
+function cloneLines({ topic, newName }: Copy, report: CloneReport): string[] {
+  const source = report.snapshot ? `${topic} in snapshot ${report.snapshot}` : topic;
+  return [
+    `topic ${newName} created from ${source}, with ${counted(report.partitions.length, "partition")}`,
+    ...olderRecordsLines(report),
+    ...retentionLines(report),
+  ];
+}
+
+function absentGroups(topic: string, groups: readonly string[], { offsets, shareGroups }: CloneReport): string[] {
+  const copied = new Set([...offsets.map(({ groupId }) => groupId), ...shareGroups]);
+  return Array.from(new Set(groups).difference(copied), (group) => `Group ${group} has no offsets in ${topic}.`);
 }
 
 function olderRecordsLines({ olderRecordsIn }: CloneReport): string[] {
   return olderRecordsIn ? [`Older records have been deleted. Snapshot ${olderRecordsIn} still has some.`] : [];
 }
 
-function rewindLines(report: CloneReport): string[] {
+function rewindLines(report: CloneReport, dropped: readonly string[]): string[] {
   const { topic, topicId, snapshot, partitions, offsets } = report;
   const activeGroups = activeGroupsText(report);
   const paragraphs = [
@@ -147,6 +204,7 @@ function rewindLines(report: CloneReport): string[] {
       ["GROUP", "#PARTITION", "#NEW OFFSET"],
       offsets.map((one) => [one.groupId, one.partition, one.offset]),
     ),
+    dropped,
     snapshot === null ? [] : [`The records come from snapshot ${snapshot}.`],
     olderRecordsLines(report),
     retentionLines(report),

@@ -2,7 +2,6 @@
 
 import { UsageError } from "../../../base/command_errors.ts";
 import { parseAddress } from "../../../base/ip_address.ts";
-import { durationText, sizeText } from "../../../base/text_table.ts";
 import { withoutUnit } from "../../../base/units.ts";
 import { groupSettings } from "../../../config/group_config.ts";
 import { brokerSetting } from "../../../config/settings.ts";
@@ -20,7 +19,9 @@ import {
   ResourceType,
 } from "../configs.ts";
 import { nameProblem, unknownUserWarnings } from "./names.ts";
-import { forEachItem, type Plan } from "./plan.ts";
+import { forEachItem, jointLoss, type Plan, shortList } from "./plan.ts";
+import { removedCopies } from "./removed_copies.ts";
+import { removedRecords } from "./removed_records.ts";
 
 /** Values by name. Durations and sizes may have units. */
 export type Settings = Readonly<Record<string, string>>;
@@ -52,27 +53,23 @@ export async function planSettings(
     await requireKnownRemovals(client, resource, changes);
     await alterConfigs(client, resource, changes, true);
   }
+  const change = { resources, changes };
+  const { loss: records, limits } = await removedRecords(client, change);
+  const loss = jointLoss([records, await removedCopies(client, change)]);
+  const effects = limits.concat(loss?.effects ?? []);
   return {
-    effects: [...changes].flatMap(([name, value]) => retentionEffect(name, value) ?? []),
+    subject: shortList(resources.map(resourceText)).join(", "),
+    loss: isDryRun ? null : loss,
+    effects: limits,
     async run() {
       const { done, failures } = await forEachItem(resources, async (resource) => {
         if (!isDryRun) await alterConfigs(client, resource, changes, false);
         return { resource: resourceText(resource), changes: Object.fromEntries(changes) };
       });
       const lines = done.map(({ resource }) => `settings of ${resource} ${isDryRun ? "would be changed" : "changed"}`);
-      return { result: done, lines, failures };
+      return { result: done, lines, warnings: done.length > 0 ? effects : [], failures };
     },
   };
-}
-
-/** Spells a limit out, since a missing unit would otherwise pass unnoticed. */
-function retentionEffect(name: string, value: string | null): string | null {
-  const limit = Number(withoutUnit(name, value ?? "-1"));
-  if (!(limit >= 0)) return null;
-  if (/^(log\.)?retention\.ms$/.test(name)) return `Records older than ${durationText(limit)} are deleted for good.`;
-  return /^(log\.)?retention\.bytes$/.test(name)
-    ? `All but the newest ${sizeText(limit)} of each partition are deleted for good.`
-    : null;
 }
 
 /** A broker removes any name without a word, which would hide a typing error. */
@@ -121,6 +118,8 @@ export function planQuotas(client: ClusterClient, params: QuotaAlteration): Plan
   });
   if (problems.length > 0) throw new UsageError(problems);
   return {
+    subject: `the quotas of ${Object.entries(holder).map(([type, name]) => `${type} ${name ?? "*"}`).join(", ")}`,
+    loss: null,
     effects: sets ? [] : ["A default applies instead, if there is one."],
     async run() {
       await alterQuotas(client, holder, changes);

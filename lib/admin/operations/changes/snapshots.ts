@@ -13,6 +13,8 @@ export interface SnapshotCreation {
 
 export function planSnapshot(client: ClusterClient, params: SnapshotCreation): Plan {
   return {
+    subject: params.name === null ? "the snapshots" : `snapshot ${params.name}`,
+    loss: null,
     async run(progress) {
       const result = await createSnapshot(client, params, progress);
       return {
@@ -30,8 +32,11 @@ export interface SnapshotDeletion {
 
 export function planSnapshotDeletion(client: ClusterClient, { snapshots }: SnapshotDeletion): Plan {
   return {
-    question: `Permanently delete ${snapshots.join(", ")}?`,
-    effects: ["Records that only the snapshot still has are gone for good. Topics and clones keep theirs."],
+    subject: `snapshot ${snapshots.join(", ")}`,
+    loss: {
+      question: `Permanently delete ${snapshots.join(", ")}?`,
+      effects: ["Records that only the snapshot still has are gone for good. Topics and clones keep theirs."],
+    },
     async run() {
       const { done, failures } = await forEachItem(snapshots, (snapshot) => deleteSnapshot(client, snapshot));
       return { result: done, lines: done.map(({ id }) => `snapshot ${id} deleted`), failures };

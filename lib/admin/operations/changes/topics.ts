@@ -17,8 +17,9 @@ import { ResourceType } from "../configs.ts";
 import { requireSuccess } from "../jobs.ts";
 import { existingTopics } from "../partitions.ts";
 import { listDeletedTopics, purgeTopic } from "../snapshots.ts";
-import { forEachItem, type Plan } from "./plan.ts";
+import { forEachItem, jointLoss, type Plan, shortList } from "./plan.ts";
 import { remainingCopies } from "./remaining_copies.ts";
+import { movedKeys } from "./removed_records.ts";
 import { configsOf, planSettings, type SettingChanges, type Settings } from "./settings.ts";
 
 interface TopicResult {
@@ -33,6 +34,10 @@ function failuresOf(results: readonly TopicResult[], needs: Permission): string[
   );
 }
 
+function subjectOf(topics: readonly string[]): string {
+  return `topic ${shortList(topics).join(", ")}`;
+}
+
 export interface TopicCreation {
   readonly topics: readonly string[];
   readonly partitions?: number | undefined;
@@ -45,6 +50,8 @@ export function planTopicCreation(client: ClusterClient, params: TopicCreation):
   const { partitions: numPartitions = -1, replicationFactor = -1, ifNotExists } = params;
   const configs = configsOf(params.settings);
   return {
+    subject: subjectOf(params.topics),
+    loss: null,
     async run() {
       const { topics } = await client.controller(createTopicsRequest, createTopicsResponse, {
         topics: params.topics.map((name) => ({ name, numPartitions, replicationFactor, assignments: [], configs })),
@@ -82,12 +89,21 @@ export async function planTopicAlteration(
     const topics = [{ name, count: partitions!, assignments: null }];
     const request = { topics, timeoutMs: client.timeoutMs, validateOnly };
     const { results } = await client.controller(createPartitionsRequest, createPartitionsResponse, request);
-    requireSuccess(`topic ${name}`, results[0], "Alter");
+    const [{ errorCode }] = results;
+    // If the answer to a first attempt was lost, the topic has those partitions already.
+    const hasGrown = errorCode === ErrorCode.INVALID_PARTITIONS &&
+      (await existingTopics(client, [name]))[0].partitions.length === partitions;
+    if (!hasGrown) requireSuccess(`topic ${name}`, results[0], "Alter");
   };
   if (grows) await grow(true);
   return {
-    effects: grows ? ["Keys will map to other partitions than before. Partitions cannot be removed."] : [],
-    basis: topic?.topicId,
+    subject: subjectOf([name]),
+    loss: jointLoss([settings?.loss ?? null, grows ? await movedKeys(client, topic, changes) : null]),
+    effects: [
+      ...settings?.effects ?? [],
+      ...grows ? ["Keys will map to other partitions than before. Partitions cannot be removed."] : [],
+    ],
+    basis: [topic?.topicId ?? null, settings?.basis ?? null],
     async run(progress) {
       const altered = await settings?.run(progress);
       if (altered?.failures?.length) return { ...altered, result: { topic: name } };
@@ -99,6 +115,7 @@ export async function planTopicAlteration(
       return {
         result: { topic: name, ...hasCount && { partitions }, ...settings && { changes } },
         lines: [...altered?.lines ?? []].concat(count),
+        warnings: altered?.warnings,
         failures,
       };
     },
@@ -125,11 +142,14 @@ export async function planTopicDeletion(client: ClusterClient, params: TopicDele
   const names = [...doomed].join(", ");
   const fate = keepsTopics && !purges ? "It can be undeleted for a while." : "That cannot be undone.";
   return {
-    question: doomed.size > 0 ? `Delete ${names} and all records in it${purges ? ", for good" : ""}?` : undefined,
-    effects: [
-      ...present.length > 0 ? [`This deletes ${names}, with all records and committed offsets. ${fate}`] : [],
-      ...recoveryCopyLines([], earlier),
-    ],
+    subject: subjectOf([...wanted]),
+    loss: doomed.size === 0 ? null : {
+      question: `Delete ${names} and all records in it${purges ? ", for good" : ""}?`,
+      effects: [
+        ...present.length > 0 ? [`This deletes ${names}, with all records and committed offsets. ${fate}`] : [],
+        ...recoveryCopyLines([], earlier),
+      ],
+    },
     basis: present.map(({ topicId }) => topicId),
     async run() {
       const { responses } = await client.controller(deleteTopicsRequest, deleteTopicsResponse, {
@@ -138,13 +158,13 @@ export async function planTopicDeletion(client: ClusterClient, params: TopicDele
         timeoutMs: client.timeoutMs,
       });
       const results = [...responses, ...found.filter(isAbsent)];
-      const gone = results.filter((one) =>
-        one.errorCode === ErrorCode.NONE || (isAbsent(one) && purges && doomed.has(one.name!))
-      );
+      // A topic that was there, and is absent now, may have been deleted by an attempt whose answer was lost.
+      const gone = results.filter((one) => one.errorCode === ErrorCode.NONE || (isAbsent(one) && doomed.has(one.name!)));
       const purged = await forEachItem(purges ? gone : [], ({ name }) => purgeTopic(client, { topic: name! }));
       const kept = keepsTopics && !purges ? await listDeletedTopics(client) : [];
       const expiries = new Map(kept.map(({ topicId, expiresMs }) => [topicId, expiresMs]));
-      const result = gone.map(({ name, topicId }) => ({ topic: name!, expiresMs: expiries.get(topicId) ?? null }));
+      const ids = new Map(found.map(({ name, topicId }) => [name, topicId]));
+      const result = gone.map(({ name }) => ({ topic: name!, expiresMs: expiries.get(ids.get(name)!) ?? null }));
       const refused = [...new Set(results).difference(new Set(gone))].filter((one) =>
         !params.ifExists || !isAbsent(one)
       );
@@ -168,9 +188,13 @@ export interface TopicPurge {
 /** Purges one deleted topic. */
 export function planTopicPurge(client: ClusterClient, { topic, topicId }: TopicPurge): Plan {
   return {
-    effects: [
-      `${topic} can no longer be undeleted. Its space is freed, unless a snapshot or a clone shares its files.`,
-    ],
+    subject: `the deleted topic ${topic}`,
+    loss: {
+      question: `Purge ${topic}?`,
+      effects: [
+        `${topic} can no longer be undeleted. Its space is freed, unless a snapshot or a clone shares its files.`,
+      ],
+    },
     async run() {
       const isPurged = await purgeTopic(client, { topic, topicId }) > 0;
       if (!isPurged) return { result: [], lines: [], failures: [`the deleted topic ${topic} is no longer kept`] };

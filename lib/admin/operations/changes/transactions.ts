@@ -26,21 +26,39 @@ export async function planAbort(client: ClusterClient, params: TransactionAbort)
   if ((params.startedAtMs ?? startedAtMs) !== startedAtMs) {
     throw new CommandFailure(`nothing was aborted: that transaction has ended, and ${id} has begun another`);
   }
+  const fence = async (isPassing: (errorCode: number) => boolean) => {
+    const { errorCode } = await client.coordinator(
+      id,
+      initProducerIdRequest,
+      initProducerIdResponse,
+      { transactionalId: id, transactionTimeoutMs: timeoutMs },
+      ({ errorCode }) => isPassing(errorCode) ? errorCode : ErrorCode.NONE,
+      "transactional id",
+    );
+    if (errorCode === ErrorCode.NONE || errorCode === ErrorCode.CONCURRENT_TRANSACTIONS) return;
+    throw new BrokerRefusal(`transactional id ${id}`, errorCode, null, "Write");
+  };
   return {
-    question: `Abort ${id}?`,
-    effects: ["The transaction's records are discarded, and its producer is fenced."],
+    subject: `transaction ${id}`,
+    loss: {
+      question: `Abort ${id}?`,
+      effects: ["The transaction's records are discarded, and its producer is fenced."],
+    },
     pinned: { transactionalId: id, startedAtMs },
     async run() {
-      const { errorCode } = await client.coordinator(
-        id,
-        initProducerIdRequest,
-        initProducerIdResponse,
-        { transactionalId: id, transactionTimeoutMs: timeoutMs },
-        ({ errorCode }) => errorCode,
-        "transactional id",
+      // The first request only begins the abort. The second makes the coordinator forget how the transaction has ended.
+      await fence((errorCode) => errorCode !== ErrorCode.CONCURRENT_TRANSACTIONS);
+      const after = await describeTransaction(client, id);
+      const isAborted = after.state.endsWith("Abort");
+      if (isAborted) await fence(() => true);
+      if (isAborted && after.startedAtMs === startedAtMs) return aborted(id);
+      throw new CommandFailure(
+        after.state.endsWith("Commit")
+          ? `nothing was aborted: ${id} has just committed`
+          : `that transaction ended just before the abort, and may have committed; ${
+            isAborted ? `the next one of ${id} was aborted, and its producer` : `the producer of ${id}`
+          } was fenced`,
       );
-      if (errorCode !== ErrorCode.NONE) throw new BrokerRefusal(`transactional id ${id}`, errorCode, null, "Write");
-      return aborted(id);
     },
   };
 }
@@ -53,8 +71,8 @@ export function planHangingAbort(client: ClusterClient, params: HangingAbort): P
   const { topic, partition, startOffset } = params;
   const what = `the transaction at offset ${startOffset} of ${topic}:${partition}`;
   return {
-    question: `Abort ${what}?`,
-    effects: ["The transaction's records in this partition are discarded."],
+    subject: what,
+    loss: { question: `Abort ${what}?`, effects: ["The transaction's records in this partition are discarded."] },
     run: () => abortHanging(client, { topic, partition }, startOffset).then(() => aborted(what)),
   };
 }

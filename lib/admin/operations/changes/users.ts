@@ -1,8 +1,12 @@
 /** Creates and deletes users, and changes their passwords. */
 
 import { CommandFailure, UsageError } from "../../../base/command_errors.ts";
+import { ErrorCode } from "../../../base/errors.ts";
+import { BrokerRefusal } from "../../../network/client/broker_refusal.ts";
+import type { ClusterClient } from "../../../network/client/cluster_client.ts";
+import { aclLines, type AclSource, principalOf } from "../acls.ts";
 import { storePassword, type Users } from "../users.ts";
-import { type Caller, refuseLockout } from "./lockout.ts";
+import { lockoutOf } from "./lockout.ts";
 import { nameProblem } from "./names.ts";
 import type { Plan } from "./plan.ts";
 
@@ -13,7 +17,7 @@ export interface PasswordChange {
   password(): string;
 }
 
-export async function planPassword(users: Users, params: PasswordChange): Promise<Plan> {
+export async function planPassword(users: Users, acls: AclSource, params: PasswordChange): Promise<Plan> {
   const { user, isNew } = params;
   const problem = user.startsWith("User:")
     ? "expected a name without User:"
@@ -28,29 +32,47 @@ export async function planPassword(users: Users, params: PasswordChange): Promis
         : `there is no user ${user}`,
     );
   }
+  const inherited = isNew ? await inheritedAclLines(acls, user) : [];
   return {
-    effects: isNew ? [] : ["The former password stops working. Open connections and delegation tokens go on."],
+    subject: `user ${user}`,
+    loss: null,
+    effects: isNew ? inherited : [
+      "The former password stops working, also in the files that have it, such as admin.properties.",
+      "Open connections and delegation tokens go on.",
+    ],
     async run() {
       await storePassword(users, user, params.password());
-      return { result: { user }, lines: [`${isNew ? "Created user" : "Changed the password of"} ${user}.`] };
+      const lines = [`${isNew ? "Created user" : "Changed the password of"} ${user}.`];
+      return { result: { user }, lines, warnings: inherited };
     },
   };
+}
+
+/** ACLs belong to a name, so they outlive a deleted user. */
+async function inheritedAclLines(source: AclSource, user: string): Promise<string[]> {
+  const all = await source.list().catch((error) => {
+    if (error instanceof BrokerRefusal && error.code === ErrorCode.SECURITY_DISABLED) return [];
+    throw error;
+  });
+  const own = all.filter(({ principal }) => principal === principalOf(user));
+  return own.length === 0 ? [] : [`${user} gets the ACLs that this name has already:`, ...aclLines(own)];
 }
 
 export interface UserDeletion {
   readonly user: string;
 }
 
-/** @param caller null on a volume */
+/** @param client null on a volume */
 export async function planUserDeletion(
   users: Users,
-  caller: Caller | null,
+  client: ClusterClient | null,
   { user }: UserDeletion,
 ): Promise<Plan> {
   const mechanisms = users.mechanisms.get(user);
   if (mechanisms === undefined) throw new CommandFailure(`there is no user ${user}`);
-  if (caller?.user === user) await refuseLockout(caller, { deletedUser: user });
   return {
+    subject: `user ${user}`,
+    loss: await lockoutOf(client, { deletedUser: user }),
     effects: ["The user's connections and delegation tokens end. Their ACLs stay."],
     async run() {
       for (const mechanism of mechanisms) await users.alter(user, mechanism, null);

@@ -66,7 +66,7 @@ export class CoordinatorCalls {
     }));
   }
 
-  /** Returns the groups that have members, and offsets for a topic. */
+  /** Returns the groups that have members, and subscribe to a topic or have offsets for it. */
   async activeGroupsOf({ name: topic, topicId }: TopicIdentity): Promise<string[]> {
     const asking = Array.from(
       { length: GROUP_SHARD_COUNT },
@@ -148,7 +148,8 @@ export async function commitRestored(
   const activeGroups = coordinator.list().map(({ groupId }) => groupId)
     .filter((groupId) => coordinator.memberCount(groupId) > 0)
     .filter((groupId) =>
-      coordinator.shareTopics.of(groupId)?.includes(topic) ?? coordinator.offsetsOf(groupId)?.hasTopic(topic)
+      coordinator.topicsReadBy(groupId)?.has(topic) ||
+      (coordinator.shareTopics.of(groupId)?.includes(topic) ?? coordinator.offsetsOf(groupId)?.hasTopic(topic))
     );
   return { ...refused(outcomes.flat().find((code) => code !== ErrorCode.NONE) ?? ErrorCode.NONE), activeGroups };
 }

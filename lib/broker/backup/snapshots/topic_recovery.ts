@@ -32,6 +32,7 @@ import { cloneTopicRequest, undeleteTopicRequest } from "../../../protocol/messa
 import { type ValueOf, ZERO_UUID } from "../../../protocol/schema.ts";
 import { type DetachOptions, EMPTY_IMAGE, linkingFrom, writeLog } from "../../../storage/image/log_image.ts";
 import type { FolderResources } from "../../../storage/log/resources.ts";
+import type { PartitionLog } from "../../../storage/partition_log.ts";
 import { withUnservedLog } from "../../../storage/unserved_log.ts";
 import { ignoreDiskError } from "../../../volume/disk/disk.ts";
 import type { Platform } from "../../../volume/platform.ts";
@@ -69,6 +70,8 @@ export interface Installation extends Pick<TopicContent, "folders"> {
 
 export interface InstalledTopic extends Topic {
   readonly retention: RetentionReport;
+  /** The offsets of the replaced topic when it was deleted, by partition; null unless it can be undeleted. */
+  readonly former: readonly { readonly start: number; readonly end: number }[] | null;
 }
 
 /** What a clone or restore has done, or would do. */
@@ -89,6 +92,7 @@ export interface CloneReport extends ActiveGroups {
     endOffset: number;
     presentEndOffset: number | null;
   }[];
+  readonly former: InstalledTopic["former"];
   readonly offsets: readonly GroupOffset[];
   /** The share groups whose state goes along. */
   readonly shareGroups: readonly string[];
@@ -295,6 +299,7 @@ export class TopicRecovery {
       topic: params.newName,
       topicId: installed?.topicId ?? null,
       olderRecordsIn,
+      former: installed?.former ?? null,
       retention: (installed ?? this.#settingsOf(installation)).retention,
       partitions: partitions.map(({ index }) => ({
         partition: index,
@@ -383,7 +388,21 @@ export class TopicRecovery {
       // Unblock transactions, and abort once more: a coordinator that has moved meanwhile has forgotten the block.
       await coordinatorCalls.abortTransactionsIn(name, { sparedTopicId: created.topicId });
     }
-    return { ...created, retention: settings.retention };
+    // The topic is in place, whether or not that can be read.
+    const former = replaces && await this.#offsetsOfDeleted(replaces).catch(ignoreDiskError);
+    return { ...created, retention: settings.retention, former: former ?? null };
+  }
+
+  /** Only the deleted topic has the records that arrived while its replacement was written. */
+  async #offsetsOfDeleted(topic: Topic): Promise<InstalledTopic["former"]> {
+    const { folders, topicStore: { deleted } } = this.options;
+    if (await deleted.read(topic) === undefined) return null;
+    const compacts = topic.settings["cleanup.policy"].includes("compact");
+    return await mapLimited(Array.from({ length: topic.partitionCount }, (_, index) => index), AT_ONCE, async (index) => {
+      const { directory } = await folders.locate(`${deleted.folderOf(topic)}/${index}`, topic.topicId);
+      const read = (log: PartitionLog) => Promise.resolve({ start: log.logStartOffset, end: log.logEndOffset });
+      return await withUnservedLog(this.options, directory, read, { compacts });
+    });
   }
 
   /** Makes the checks of {@link install} that need no files. Resolves to the limits before any is lifted. */

@@ -84,6 +84,7 @@ export const API_ROWS: Readonly<Record<string, Rows>> = {
   DescribeHealth: [{ input: { includePartitions: true }, reads: [READ.brokerSettings()] }],
   DrainBroker: [{ input: { nodeId: 0, action: "status" }, ...movesPartitions }],
   Rebalance: [{ input: { dryRun: true }, ...movesPartitions }],
+  TryAccessChange: [administers],
   DescribeJob: [{ fails: /does not know this job/ }],
   CreateSnapshot: [{ input: { name: "api", topics: null }, ...administers }],
   ListSnapshots: [{ reads: [READ.cluster()] }],
@@ -156,7 +157,7 @@ export const CONSOLE_ROWS: Readonly<Record<keyof Operations, readonly Row[]>> = 
   forgetBroker: [{ input: { nodeId: 7 }, ...administers, fails: /no broker 7/ }],
   drain: [{ input: { nodeId: 7 }, ...administers, fails: /broker 7/ }],
   cancelDrain: [{ input: { nodeId: 0 }, ...movesPartitions }],
-  planRebalance: [{ input: { release: false }, ...administers }],
+  planRebalance: [{ input: { release: false }, ...movesPartitions }],
   rebalance: [{ input: { release: false }, ...movesPartitions }],
 
   topics: [{ reads: [READ.topic("orders")], shows: /orders/ }],
@@ -209,6 +210,7 @@ export const CONSOLE_ROWS: Readonly<Record<keyof Operations, readonly Row[]>> = 
   createSnapshot: [{ input: { name: "web", topics: null }, ...administers }],
   snapshots: [describesCluster],
   cloneTopic: [copies("web-clone", "orders", { snapshot: "web", settings }, configures("web-clone"))],
+  restoreTopic: [{ ...copies("web-clone", "web-clone", { snapshot: "none" }, replaces("web-clone")), fails: /none/ }],
   deleteSnapshot: [{ input: { snapshot: "web" }, ...administers }],
 
   runBackup: [administers],

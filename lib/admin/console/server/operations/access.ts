@@ -19,8 +19,7 @@ import { planQuotas } from "../../../operations/changes/settings.ts";
 import { planPassword, planUserDeletion } from "../../../operations/changes/users.ts";
 import { describeQuotas } from "../../../operations/configs.ts";
 import { servedUsers } from "../../../operations/users.ts";
-import { type ConsoleUser } from "../console_user.ts";
-import { byName, callerOf, change, list, query, text } from "./operation.ts";
+import { byName, change, list, query, text } from "./operation.ts";
 
 function nameIn<Name extends string>(codes: Record<Name, number>) {
   return z.literal(Object.keys(codes) as Name[]);
@@ -36,8 +35,8 @@ const question = {
 const holder = text.optional();
 const acl = { ...question, patternType: nameIn(patternCodes), permission: nameIn(permissionCodes) };
 
-function aclsOf(client: ClusterClient, consoleUser: ConsoleUser): AclTarget {
-  return { source: servedAcls(client), caller: callerOf(client, consoleUser) };
+function aclsOf(client: ClusterClient): AclTarget {
+  return { source: servedAcls(client), client };
 }
 
 export const access = {
@@ -51,12 +50,12 @@ export const access = {
   setPassword: change(
     { user: text, password: text, isNew: z.boolean() },
     async ({ password, ...params }, client) =>
-      planPassword(await servedUsers(client), { ...params, password: () => password }),
+      planPassword(await servedUsers(client), servedAcls(client), { ...params, password: () => password }),
   ),
   deleteUser: change(
     { user: text },
-    async (params, client, consoleUser) =>
-      planUserDeletion(await servedUsers(client), callerOf(client, consoleUser), params),
+    async (params, client) =>
+      planUserDeletion(await servedUsers(client), client, params),
   ),
   quotas: query({}, (_, client) => describeQuotas(client)),
   alterQuota: change(
@@ -75,9 +74,9 @@ export const access = {
   }),
   createAcls: change(
     { acls: list(z.object(acl)) },
-    (params, client, consoleUser) => planAclCreation(aclsOf(client, consoleUser), params),
+    (params, client) => planAclCreation(aclsOf(client), params),
   ),
-  deleteAcl: change(acl, (one, client, consoleUser) => planAclRemoval(aclsOf(client, consoleUser), { filters: [one] })),
+  deleteAcl: change(acl, (one, client) => planAclRemoval(aclsOf(client), { filters: [one] })),
   checkAccess: query(question, async ({ operation, type, name, ...subject }, client) => {
     if (parseAddress(subject.host) === null) throw new UsageError([`${subject.host} is not an IP address`]);
     const { rules, notes } = await accessChecker(servedAcls(client));

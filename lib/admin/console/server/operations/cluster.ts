@@ -45,6 +45,7 @@ async function picture(_: unknown, client: ClusterClient, consoleUser: ConsoleUs
         nodeId,
         address: live ? formatAddress(live) : addressOf(report!, reported, brokers[0]),
         state: report ? stateOfBroker(report) : "up",
+        isDrainOrdered: report?.draining === true,
         isController: nodeId === controllerId,
         workers: workers.length,
         responds: workers.length > 0 && !workers.some((one) => measurements.isSilent(one.nodeId)),
@@ -122,11 +123,9 @@ export const cluster = {
   cancelDrain: change({ nodeId: index }, (params, client) => planDrainCancellation(servedPlacement(client), params)),
   planRebalance: query(params, async (wanted, client) => {
     const { moves, shares } = await servedPlacement(client).rebalance({ ...wanted, dryRun: true });
-    const visible = new Set((await client.metadata(null)).topics.map(({ name }) => name));
     return {
       shares: shares.map((one) => ({ ...one, broker: nodeIdOf(one.broker) })),
-      moves: moves.filter(({ partition }) => visible.has(partition.split("/")[0]))
-        .map(({ partition, from, to }) => ({ partition, from: nodeIdOf(from), to: nodeIdOf(to) })),
+      moves: moves.map(({ partition, from, to }) => ({ partition, from: nodeIdOf(from), to: nodeIdOf(to) })),
     };
   }),
   rebalance: change(params, (wanted, client) => planRebalance(servedPlacement(client), wanted)),

@@ -57,6 +57,8 @@ export const messages = {
     (input, client, consoleUser) => readMessage(sourceOf(client, consoleUser), input),
   ),
   produce: change(record, ({ topic, headers, ...content }, client) => ({
+    subject: `topic ${topic}`,
+    loss: null,
     async run() {
       const writer = new RecordWriter(client.leaders(), systemRandom, topic);
       const [result] = await writer.write([{ ...content, headers: headers.map(([key, value]) => ({ key, value })) }]);

@@ -4,7 +4,6 @@ import * as z from "zod";
 import type { ClusterClient } from "../../../../network/client/cluster_client.ts";
 import { describeClusterRequest, describeClusterResponse } from "../../../../protocol/messages/describe_cluster.ts";
 import { operationBits } from "../../../../security/authorization/acl.ts";
-import { type Caller } from "../../../operations/changes/lockout.ts";
 import { type Plan } from "../../../operations/changes/plan.ts";
 import type { Changes, Input, Output, Queries, Right } from "../../api.ts";
 import type { ConsoleUser } from "../console_user.ts";
@@ -76,10 +75,6 @@ export async function describeCluster(client: ClusterClient, consoleUser: Consol
   const request = { includeClusterAuthorizedOperations: true, includeFencedBrokers: false };
   const reply = await client.any(describeClusterRequest, describeClusterResponse, request);
   return { clusterId: reply.clusterId, rights: rightsOf(reply.clusterAuthorizedOperations, consoleUser) };
-}
-
-export function callerOf(client: ClusterClient, { who }: ConsoleUser): Caller {
-  return { client, user: who.user };
 }
 
 export function byName(a: { readonly name: string }, b: { readonly name: string }): number {

@@ -12,7 +12,7 @@ const deletedTopic = { topic: text, topicId: z.guid() };
 export const snapshots = {
   deletedTopics: query({}, async (_, client) => (await listDeletedTopics(client)).reverse()),
   undeleteTopic: change(
-    { ...deletedTopic, newName: text, settings: textsByName.optional() },
+    { ...deletedTopic, newName: text, replaces: z.boolean().optional(), settings: textsByName.optional() },
     (params, client) => planUndeletion(client, params),
   ),
   purgeTopic: change(deletedTopic, (params, client) => planTopicPurge(client, params)),
@@ -28,5 +28,9 @@ export const snapshots = {
   cloneTopic: change(
     { snapshot: text, topic: text, newName: text, settings: textsByName.optional() },
     ({ snapshot, ...params }, client) => planCopy(client, { kind: "clone", ...params, from: { snapshot } }),
+  ),
+  restoreTopic: change(
+    { snapshot: text, topic: text },
+    ({ snapshot, topic }, client) => planCopy(client, { kind: "restore", topic, newName: topic, from: { snapshot } }),
   ),
 };

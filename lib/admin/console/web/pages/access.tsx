@@ -215,16 +215,23 @@ function AclList({ acls, topic }: { acls: Acl[]; topic?: string }) {
   );
 }
 
-function Users() {
-  const password = () => (
-    <Field
-      label="Password"
-      name="password"
-      type="password"
-      autocomplete="new-password"
-      required
-    />
+function PasswordFields() {
+  const field = { type: "password", autocomplete: "new-password", required: true } as const;
+  return (
+    <>
+      <Field label="Password" name="password" {...field} />
+      <Field label="Password again" name="again" {...field} />
+    </>
   );
+}
+
+/** @throws {Error} */
+function passwordOf({ password, again }: Record<string, string>): string {
+  if (password !== again) throw new Error("The passwords differ.");
+  return password;
+}
+
+function Users() {
   const answer = useQuery("users", {});
   const actions = ({ name: user }: User) => (
     <>
@@ -233,9 +240,9 @@ function Users() {
         subject={`of ${user}`}
         needs={needs}
         name="setPassword"
-        input={({ password }) => ({ user, password, isNew: false })}
+        input={(values) => ({ user, password: passwordOf(values), isNew: false })}
       >
-        {password()}
+        <PasswordFields />
       </Action>{" "}
       <Action label="Delete" subject={user} isDangerous needs={needs} name="deleteUser" input={() => ({ user })} />
     </>
@@ -248,10 +255,10 @@ function Users() {
           label="Create user"
           needs={needs}
           name="setPassword"
-          input={({ user, password }) => ({ user, password, isNew: true })}
+          input={(values) => ({ user: values.user, password: passwordOf(values), isNew: true })}
         >
           <Field label="Name" name="user" required />
-          {password()}
+          <PasswordFields />
         </Action>
       }
     >

@@ -3,7 +3,7 @@
 import type { DeletedTopic, Snapshot } from "../../api.ts";
 import { onCluster, useAccount } from "../navigation.ts";
 import { Action } from "../parts/action.tsx";
-import { Choice, Field, OtherSettings, settingsOf } from "../parts/forms.tsx";
+import { Check, Choice, Field, OtherSettings, settingsOf } from "../parts/forms.tsx";
 import { Loaded, Page, Section } from "../parts/layout.tsx";
 import { Table } from "../parts/table.tsx";
 import { useQuery } from "../server.ts";
@@ -52,6 +52,17 @@ function Snapshots() {
           <Field label="New name" name="newName" required />
           <OtherSettings />
         </Action>
+      )} {topics.length > 0 && (
+        <Action
+          label="Restore"
+          subject={`from ${name ?? snapshot}`}
+          isDangerous
+          needs={onCluster("Alter")}
+          name="restoreTopic"
+          input={({ topic }) => ({ snapshot, topic })}
+        >
+          <Choice label="Topic" name="topic" options={topics} />
+        </Action>
       )}{" "}
       <Action
         label="Delete"
@@ -97,9 +108,16 @@ function DeletedTopics() {
           subject={topic}
           needs={needs}
           name="undeleteTopic"
-          input={({ newName, settings }) => ({ topic, topicId, newName, settings: settingsOf(settings) })}
+          input={({ newName, replace, settings }) => ({
+            topic,
+            topicId,
+            newName,
+            replaces: Boolean(replace),
+            settings: settingsOf(settings),
+          })}
         >
           <Field label="Name" name="newName" defaultValue={topic} required />
+          <Check label="Delete the topic that has this name now (--replace)" name="replace" />
           <OtherSettings />
         </Action>{" "}
         <Action

@@ -1,6 +1,6 @@
 /**
- * Changes to the cluster. A dialog shows what the operation says it will do, and confirms exactly that. Dialogs and
- * outcomes belong to the frame, so that they outlast the row or the page that they came from.
+ * Changes to the cluster. A dialog shows what the operation says it will do, and confirms exactly that. A dialog outlasts
+ * the row that it came from, and an outcome also the page.
  */
 
 import { type ComponentChildren, createContext } from "preact";
@@ -8,10 +8,13 @@ import { useContext, useEffect, useRef, useState } from "preact/hooks";
 import type { Changes, Need, Outcome, Preview } from "../../api.ts";
 import { useAccount } from "../navigation.ts";
 import { change, preview, query } from "../server.ts";
+import { withLocalTimes } from "../words.ts";
 import { Dialog, Field, valuesOf } from "./forms.tsx";
 import { Problem } from "./layout.tsx";
 
 const TYPING_MS = 200;
+/** New effects cannot be confirmed sooner, so that a second click or key does not confirm what nobody has read. */
+const READING_MS = 1000;
 /** A refused preview is tried again, since its cause may pass, as the members of a group do. */
 const RETRY_MS = 2000;
 
@@ -38,6 +41,7 @@ type Opened = ActionProps<keyof Changes> & { title: string };
 /** Without an outcome, the change is still running. */
 interface Notice {
   readonly title: string;
+  readonly subject: string;
   readonly outcome?: Outcome;
 }
 
@@ -76,15 +80,20 @@ export function Actions({ children }: { children: ComponentChildren }) {
   const [notices, setNotices] = useState<Notice[]>([]);
   const replace = (former: Notice, ...next: Notice[]) =>
     setNotices((all) => [...next, ...all.filter((one) => one !== former)]);
+  useEffect(() => {
+    const close = () => open(null);
+    addEventListener("hashchange", close);
+    return () => removeEventListener("hashchange", close);
+  }, []);
   /** Resolves to the error that the dialog is to show, if it is still open and nothing was done. */
   const run = async (action: Opened, shown: Preview, form: HTMLFormElement) => {
-    const running = { title: action.title };
+    const running = { title: action.title, subject: shown.subject };
     // A plain success has been read by the time of the next change.
     setNotices((
       all,
     ) => [running, ...all.filter(({ outcome }) => !outcome || outcome.error || outcome.warnings.length)]);
     const outcome = await change(action.name, shown);
-    if (outcome.error && outcome.lines.length === 0 && form.isConnected) {
+    if (outcome.error && !outcome.isInDoubt && outcome.lines.length === 0 && form.isConnected) {
       replace(running);
       return new Error(outcome.error);
     }
@@ -109,15 +118,18 @@ export function Actions({ children }: { children: ComponentChildren }) {
   );
 }
 
-function NoticeCard({ title, outcome, dismiss }: Notice & { dismiss(): void }) {
+function NoticeCard({ title, subject, outcome, dismiss }: Notice & { dismiss(): void }) {
   return (
     <section class="card stack" role="status" aria-label={`Outcome of ${title}`}>
       <div class="heading">
-        <strong>{title}{!outcome && " is running…"}</strong>
+        <div>
+          <strong>{title}{!outcome && " is running…"}</strong>
+          <p class="muted">{subject}</p>
+        </div>
         {outcome && <button type="button" aria-label="Dismiss" onClick={dismiss}>×</button>}
       </div>
       {outcome && <Lines lines={outcome.lines} />}
-      {outcome?.warnings.map((text) => <p key={text} class="warn">{text}</p>)}
+      {outcome?.warnings.map((text) => <p key={text} class="warn">{withLocalTimes(text)}</p>)}
       <Problem error={outcome?.error ? new Error(outcome.error) : undefined} />
     </section>
   );
@@ -128,7 +140,7 @@ function Lines({ lines }: { lines: readonly string[] }) {
   const shown = lines.map((
     line,
     at,
-  ) => [at > 0 && "\n", <span key={at} class={line.includes("  ") ? "cells" : ""}>{line}</span>]);
+  ) => [at > 0 && "\n", <span key={at} class={line.includes("  ") ? "cells" : ""}>{withLocalTimes(line)}</span>]);
   return lines.length === 0 ? null : <pre class="lines" tabIndex={0}>{shown}</pre>;
 }
 
@@ -159,6 +171,14 @@ function ActionForm({ action, run }: {
       clearTimeout(timer);
     };
   }, [edits]);
+  const effects = seen.shown?.effects.join("\n") ?? "";
+  const [read, setRead] = useState("");
+  const [earlyTries, setEarlyTries] = useState(0);
+  useEffect(() => {
+    const timer = setTimeout(setRead, effects === "" ? 0 : READING_MS, effects);
+    return () => clearTimeout(timer);
+  }, [effects, earlyTries]);
+  const isRead = effects === "" || effects === read;
   const isBusy = isRunning || seen.edits !== edits;
   const onInput = ({ target }: Event) => {
     setState({ isRunning });
@@ -170,11 +190,12 @@ function ActionForm({ action, run }: {
     const own = form.current!;
     if (isRunning) return;
     if (valuesOf(own).typed !== typedName) return setState({ error: new Error(`That is not “${typedName}”.`) });
+    // The time starts again, or a key that is held down would confirm in the end.
+    if (!isRead) return setEarlyTries((last) => last + 1);
     setState({ isRunning: true });
     try {
       const shown = !isBusy && seen.shown || await preview(name, input(valuesOf(own)));
-      const isRead = `${shown.effects}` === `${seen.shown?.effects ?? []}`;
-      setState({ error: isRead ? await run(shown, own) : undefined });
+      setState({ error: shown.effects.join("\n") === effects ? await run(shown, own) : undefined });
     } catch (error) {
       setState({ error: error as Error });
     }
@@ -183,10 +204,17 @@ function ActionForm({ action, run }: {
   return (
     <form ref={form} class="stack" aria-busy={isBusy} onInput={onInput} onSubmit={onSubmit}>
       {children}
+      {seen.shown && (
+        <p>
+          This applies to <strong>{seen.shown.subject}</strong>.
+        </p>
+      )}
       <Lines lines={seen.shown?.effects ?? []} />
       {typedName !== undefined && <Field label="Type the topic's name" name="typed" required />}
       <Problem error={error ?? seen.error} />
-      <button type="submit" class={isDangerous ? "danger" : "primary"} aria-disabled={isBusy}>{submit}</button>
+      <button type="submit" class={isDangerous ? "danger" : "primary"} aria-disabled={isBusy || !isRead}>
+        {submit}
+      </button>
     </form>
   );
 }

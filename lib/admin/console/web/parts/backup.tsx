@@ -66,7 +66,7 @@ function Backups({ status }: { status: BackupStatus }) {
         of={{
           "Behind by": ageMs === null ? <span class="bad">no backup yet</span> : duration(ageMs),
           "Interval": intervalMs === 0 ? "on request" : duration(intervalMs),
-          "Now": running.join(", ") || "idle",
+          "Backup task": running.join(", ") || "none",
         }}
       />
       <Table

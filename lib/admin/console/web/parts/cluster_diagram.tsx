@@ -84,8 +84,8 @@ export function ClusterDiagram({ cluster: { brokers, topics } }: { cluster: Clus
 }
 
 function BrokerHeading({ broker }: { broker: Broker }) {
-  const { nodeId, state } = broker;
-  const isDraining = state === "draining" || state === "drained";
+  const { nodeId, state, isDrainOrdered } = broker;
+  const isAway = state === "down" || state === "stopped";
   const { rights } = useAccount();
   const title = `Broker ${nodeId}`;
   const ofBroker = { subject: `broker ${nodeId}`, needs: onCluster("Alter"), input: () => ({ nodeId }) };
@@ -97,9 +97,12 @@ function BrokerHeading({ broker }: { broker: Broker }) {
             {rights.includes("DescribeConfigs") ? <a href={link("cluster", nodeId)}>{title}</a> : title}
           </h2>
           <State is={state === "up" && !broker.responds ? "not responding" : state} />
+          {isAway && isDrainOrdered && <State is="drained" />}
         </div>
-        {isDraining && <Action label="Cancel drain" {...ofBroker} subject={`of broker ${nodeId}`} name="cancelDrain" />}
-        {(state === "down" || state === "stopped") && <Action label="Forget" {...ofBroker} name="forgetBroker" />}
+        {isDrainOrdered && (
+          <Action label="Cancel drain" {...ofBroker} subject={`of broker ${nodeId}`} name="cancelDrain" />
+        )}
+        {isAway && <Action label="Forget" {...ofBroker} name="forgetBroker" />}
         {state === "up" && <Action label="Drain" {...ofBroker} name="drain" />}
       </div>
       <small class="clip">

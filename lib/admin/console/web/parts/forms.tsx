@@ -20,7 +20,12 @@ interface FieldProps {
 
 export function Field({ label, set, type, ...rest }: FieldProps) {
   const id = useId();
-  const onInput = (event: Event) => set?.((event.target as HTMLInputElement).value);
+  const onInput = (event: Event) => {
+    const field = event.target as HTMLInputElement;
+    // To many people, 2.000 is two thousand.
+    if (type === "number") field.setCustomValidity(/[.,]/.test(field.value) ? "Leave out the point or comma." : "");
+    set?.(field.value);
+  };
   const shared = { id, onInput, spellcheck: false, autocomplete: "off", ...rest };
   return (
     <div class="field">

@@ -4,7 +4,7 @@ import type { Health } from "../../api.ts";
 import { useAccount } from "../navigation.ts";
 import { useQuery } from "../server.ts";
 import { count, dateTime } from "../words.ts";
-import { Problem, State } from "./layout.tsx";
+import { QueryProblem, State } from "./layout.tsx";
 import { Table } from "./table.tsx";
 
 /** Shows nothing to a user who may not ask. */
@@ -15,7 +15,7 @@ export function ClusterVerdict() {
 function FetchedVerdict() {
   const { data, error } = useQuery("health", {});
   // An old verdict must not outlive the broker that gave it.
-  return error || !data ? <Problem error={error} /> : <Verdict subject="The cluster" {...data} />;
+  return error || !data ? <QueryProblem error={error} /> : <Verdict subject="The cluster" {...data} />;
 }
 
 export function Verdict({ subject, reasons, warnings }: { subject: string } & Pick<Health, "reasons" | "warnings">) {

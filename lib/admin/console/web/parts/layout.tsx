@@ -1,7 +1,7 @@
 /** The building blocks of pages. */
 
-import type { ComponentChildren } from "preact";
-import { useEffect, useRef } from "preact/hooks";
+import { type ComponentChildren, createContext } from "preact";
+import { useContext, useEffect, useRef } from "preact/hooks";
 import { link } from "../navigation.ts";
 import type { QueryResult } from "../server.ts";
 import { timeOfDay } from "../words.ts";
@@ -54,11 +54,19 @@ export function Problem({ error }: { error: Error | undefined }) {
   return error ? <p class="problem" role="alert">{error.message}</p> : null;
 }
 
+/** The message of the error that the frame shows. */
+export const ShownProblem = createContext<string | undefined>(undefined);
+
+/** If the broker is gone, each query of a page fails in the same way. That is said once. */
+export function QueryProblem({ error }: { error: Error | undefined }) {
+  return <Problem error={error?.message === useContext(ShownProblem) ? undefined : error} />;
+}
+
 /** Shows an answer. After a failure, the last data stays below the error. */
 export function Loaded<T>({ answer, children }: { answer: QueryResult<T>; children: (data: T) => ComponentChildren }) {
   return (
     <>
-      <Problem error={answer.error} />
+      <QueryProblem error={answer.error} />
       {answer.error && answer.atMs && <p class="warn">What follows is as of {timeOfDay(answer.atMs)}.</p>}
       {answer.data !== undefined ? children(answer.data) : !answer.error && <p class="empty">Loading…</p>}
     </>
