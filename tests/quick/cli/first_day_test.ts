@@ -122,7 +122,7 @@ const steps: Record<string, (developer: Developer, cluster: TestCluster) => Prom
       await cluster.createTopic(topic, 1, { "segment.bytes": String(SEGMENT_BYTES), "min.cleanable.dirty.ratio": "0" });
       await developer.write(topic, ...values);
       await developer.assertReads(topic, topic, values);
-      await developer.kaas("topics", "alter", topic, "--config", limit);
+      await developer.kaas("topics", "alter", topic, "--config", limit, "--yes");
       await until(() => developer.bytesOf(topic) < 2 * SEGMENT_BYTES, `${topic} to shrink`);
     }
   },

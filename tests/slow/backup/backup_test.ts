@@ -111,7 +111,8 @@ backupTest(
 
 backupTest("Tiering follows Kafka's topic configs and ListOffsets, and can be disabled", {}, async ({ wire }) => {
   const places = () => Array.fromAsync([-2, -4, -5, -6], async (place) => (await wire.listOffset("t", place)).offset);
-  const set = (settings: string) => admin(`configs alter --topic t --set ${settings.replace(" ", " --set ")}`, wire);
+  const set = (settings: string) =>
+    admin(`configs alter --topic t --set ${settings.replace(" ", " --set ")} --yes`, wire);
   await wire.createTopic("t", { ...tiered, "local.retention.bytes": "100" });
   await write(wire, "t", "abcde");
   assert.deepEqual(await places(), [0, 0, -1, 0]);
@@ -162,7 +163,7 @@ backupTest("Tiering keeps a segment whose remote copy is damaged, and retention 
   await write(wire, "t", "d");
   await assertRefused(/unavailable/, "backup run", wire);
   assert.equal((await wire.fetch("t", 0)).errorCode, ErrorCode.KAFKA_STORAGE_ERROR);
-  await admin("configs alter --topic t --set retention.ms=1", wire);
+  await admin("configs alter --topic t --set retention.ms=1 --yes", wire);
   await until(async () => (await wire.listOffset("t", -2)).offset === 4, "retention");
   // An empty mount point.
   Deno.mkdirSync(store.path);
@@ -274,7 +275,7 @@ backupTest("A backup notices a compacted segment with unchanged name and size, a
   await write(wire, "t", "abc");
   await admin("backup run", wire);
   // The merged file has the name and the size of the first segment.
-  await admin("configs alter --topic t --set cleanup.policy=compact --set segment.bytes=1000", wire);
+  await admin("configs alter --topic t --set cleanup.policy=compact --set segment.bytes=1000 --yes", wire);
   await untilLeft(wire, "bc");
   await admin("backup run", wire);
   assert.deepEqual(await valuesOf(await restored(), "t"), [..."bc"]);

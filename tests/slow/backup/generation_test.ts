@@ -305,7 +305,7 @@ Deno.test("A restored topic with expired records gets unlimited retention, unles
   await site.backUp();
   await site.admin("topics clone t deleted");
   await site.wire.deleteTopic("deleted");
-  await site.admin(`configs alter --all-brokers --set log.retention.ms=${HOUR_MS} --set log.retention.bytes=1`);
+  await site.admin(`configs alter --all-brokers --set log.retention.ms=${HOUR_MS} --set log.retention.bytes=1 --yes`);
   for (
     const [topic, command] of Object.entries({
       clone: "topics clone t clone --snapshot s",
@@ -346,8 +346,8 @@ Deno.test("restore sets retention.ms=-1 on topics whose records have expired or 
   await site.restore(url, { wallMs: Date.now() + 48 * HOUR_MS });
   assert.deepEqual(await limits(), ["-1", undefined, String(1000 * HOUR_MS)]);
 
-  await site.admin(`configs alter --all-brokers --set log.retention.ms=${HOUR_MS}`);
-  await site.admin("topics alter long --delete retention.ms");
+  await site.admin(`configs alter --all-brokers --set log.retention.ms=${HOUR_MS} --yes`);
+  await site.admin("topics alter long --delete retention.ms --yes");
   await site.restore(await site.backUp(), { wallMs: Date.now() + 2 * HOUR_MS });
   assert.deepEqual(await limits(), ["-1", undefined, "-1"]);
 

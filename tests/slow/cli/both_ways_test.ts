@@ -6,10 +6,10 @@
 import assert from "node:assert/strict";
 import { operations } from "../../../lib/admin/console/server/thread.ts";
 import { carryOut } from "../../../lib/admin/operations/changes/plan.ts";
-import { losingClient } from "../../support/clients/losing_client.ts";
 import { orders, startServed } from "../../clients/console/served.ts";
 import { WireClient } from "../../support/brokers/wire_broker.ts";
 import { aclOf } from "../../support/clients/loose_client.ts";
+import { losingClient } from "../../support/clients/losing_client.ts";
 import { RawClient } from "../../support/clients/raw_client.ts";
 import { startCommand } from "../../support/clients/record_commands.ts";
 import { succeeds, transactionalAt } from "../../support/clients/wire_transactions.ts";

@@ -495,7 +495,7 @@ importTest("import-kafka --follow reserves the topic's name, and drops records t
   for (let count = 0; count < 20; count++) {
     await source.append("a.b", { records: [{ key: "k", value: String(count).padEnd(100_000) }] });
   }
-  await admin("configs alter --topic a.b --set cleanup.policy=compact --set min.compaction.lag.ms=1h", source);
+  await admin("configs alter --topic a.b --set cleanup.policy=compact --set min.compaction.lag.ms=1h --yes", source);
   const follower = cleanup.use(new ImportProcess(ends));
   await follower.until("a whole copy", ({ copiedBytes }) => copiedBytes > 2e6);
   await until(() => copyFiles(target.folder, /\/copy\.json$/).length > 0, "a checkpoint");

@@ -127,7 +127,7 @@ Deno.test("On a full volume, deleted, excess and expired records leave the activ
       assert.equal(fetchedRecords((await wire.fetch("t", start)).records)[0].offset, start);
 
       await fill();
-      await adminText("topics alter t --config retention.bytes=900000", { port: wire.port });
+      await adminText("topics alter t --config retention.bytes=900000 --yes", { port: wire.port });
       await until(async () => await freeBytes() > 12 << 20, "a lower retention.bytes to free space");
       assert.equal((await wire.listOffset("t", -2)).offset, await end() - 5);
 
@@ -137,7 +137,7 @@ Deno.test("On a full volume, deleted, excess and expired records leave the activ
       timestamp = Date.now() - 2 * 3_600_000;
       for (let i = 0; i < 3; i++) await until(produced, "recent records");
       await Deno.writeFile(`${other}/filler`, new Uint8Array(await freeBytes() - (4 << 20)));
-      await adminText("topics alter t --config retention.ms=3h", { port: wire.port });
+      await adminText("topics alter t --config retention.ms=3h --yes", { port: wire.port });
       await until(async () => await freeBytes() > 10 << 20, "a lower retention.ms to free space");
       assert.equal((await wire.listOffset("t", -2)).offset, expiredEnd);
     },
@@ -161,7 +161,7 @@ Deno.test("On a full volume, health and the log name the manual snapshot that ho
       const produced = async () => (await wire.produce("t", batch())).errorCode === ErrorCode.NONE;
       while (await produced());
       await adminText("snapshots create mine", wire);
-      await adminText("topics alter t --config retention.ms=1", wire);
+      await adminText("topics alter t --config retention.ms=1 --yes", wire);
       const isNamed = async () => /is full.*kaas snapshots delete mine\b/.test((await tryAdmin("health", wire)).out);
       await until(isNamed, "health to name the snapshot");
       await until(() => /snapshots keep the space.*kaas snapshots delete mine/.test(logs), "the log to name it");

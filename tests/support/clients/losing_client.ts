@@ -17,7 +17,10 @@ export function losingClient(port: number) {
       return {
         socket: {
           write(bytes) {
-            if (isArmed && !ROUTING.includes(bytes[4] << 8 | bytes[5])) [isArmed, isDoomed] = [false, true];
+            if (isArmed && !ROUTING.includes(bytes[4] << 8 | bytes[5])) {
+              isArmed = false;
+              isDoomed = true;
+            }
             return socket.write(bytes);
           },
           read: (bytes) => socket.read(bytes).then((count) => isDoomed ? null : count),

@@ -142,7 +142,7 @@ export class History implements AsyncDisposable {
       topic.startOffset = Math.max(topic.startOffset, this.random.pick(topic.records).offset);
       return await this.#site.wire.deleteRecords(topic.name, topic.startOffset);
     }
-    await this.#admin(`configs alter --topic ${topic.name} --set retention.bytes=500`);
+    await this.#admin(`configs alter --topic ${topic.name} --set retention.bytes=500 --yes`);
     await this.#site.internals.maintainLogs();
     await this.#admin(`configs alter --topic ${topic.name} --set retention.bytes=-1`);
     topic.startOffset = (await this.#site.wire.listOffset(topic.name, -2)).offset;

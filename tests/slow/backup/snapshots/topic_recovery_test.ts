@@ -164,7 +164,7 @@ Deno.test("topics restore --to-datetime picks the topic that had the name at tha
 Deno.test("A deleted topic's files are removed after delete.topic.retention.ms, also if that is 0", async () => {
   await using wire = await WireBroker.start();
   for (const retentionMs of [1, 0]) {
-    await ok(wire, `configs alter --all-brokers --set delete.topic.retention.ms=${retentionMs}`);
+    await ok(wire, `configs alter --all-brokers --set delete.topic.retention.ms=${retentionMs} --yes`);
     await wire.createTopic("t");
     await wire.append("t", batchOf(["a"]));
     await wire.deleteTopic("t");

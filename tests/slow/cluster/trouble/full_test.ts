@@ -96,7 +96,7 @@ for (const isQuota of [false, true]) {
         await write(cluster, "kept", "after DeleteRecords");
 
         await fill(cluster, "third");
-        await retryAdmin("configs alter --topic third --set retention.ms=1");
+        await retryAdmin("configs alter --topic third --set retention.ms=1 --yes");
         await untilHealth(broker, null);
         await write(cluster, "kept", "after retention");
         assert.equal((await read(cluster, "kept")).length, 4);

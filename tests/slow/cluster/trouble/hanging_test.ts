@@ -171,7 +171,7 @@ troubleTest("A file that hangs during compaction does not stop that of other par
   await withCluster({ brokerCount: 1, settings: own, optionsOf: () => faults }, async (cluster) => {
     const [broker] = cluster.brokers;
     const compact = async (topic: string) => {
-      const { code, err } = await tryAdmin(`topics alter ${topic} --config cleanup.policy=compact`, broker);
+      const { code, err } = await tryAdmin(`topics alter ${topic} --config cleanup.policy=compact --yes`, broker);
       assert.equal(code, 0, err);
     };
     const untilCompacted = (topic: string) =>
