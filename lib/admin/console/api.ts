@@ -358,11 +358,11 @@ export interface GroupSummary {
   topics: string[];
   lag: number | null;
   lagSeconds: number | null;
+  /** As in `kaas groups`. */
+  progress: string | null;
 }
 
 export interface Group extends GroupSummary {
-  /** As in `kaas groups`. */
-  progress: string | null;
   /** Where the next record waits for an open transaction. */
   blocked: TopicPartition[];
   members: readonly {
@@ -377,6 +377,8 @@ export interface Group extends GroupSummary {
     end: number | null;
     lag: number | null;
     lagSeconds: number | null;
+    /** `unread`: no member reads the topic. `uncommitted`: assigned, and without a commit. */
+    standing: "committed" | "uncommitted" | "unread";
     backlog?: Backlog;
   })[];
 }
@@ -428,6 +430,9 @@ export interface DeletedTopic {
   partitionCount: number;
   deletedMs: number;
   expiresMs: number;
+  deletedBy: string | null;
+  /** -1 unless several have the name. */
+  bytes: number;
 }
 
 export interface Snapshot {

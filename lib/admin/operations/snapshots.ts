@@ -2,7 +2,7 @@
 
 import type { RetentionReport } from "../../backup/restored_settings.ts";
 import { counted } from "../../base/counted.ts";
-import { tableLines, timeText } from "../../base/text_table.ts";
+import { sizeText, tableLines, timeText } from "../../base/text_table.ts";
 import type { Progress } from "../../broker/backup/snapshots/jobs.ts";
 import type { CloneReport } from "../../broker/backup/snapshots/topic_recovery.ts";
 import { ClusterClient } from "../../network/client/cluster_client.ts";
@@ -85,11 +85,13 @@ export async function listDeletedTopics(client: ClusterClient) {
 }
 
 export function deletedTopicLines(all: Awaited<ReturnType<typeof listDeletedTopics>>): string[] {
+  const hasSizes = all.some(({ bytes }) => bytes >= 0);
   return tableLines(
-    ["TOPIC", "#PARTITIONS", "DELETED", "KEPT UNTIL", "ID", "DELETED BY"],
-    all.map((
-      one,
-    ) => [one.name, one.partitionCount, timeText(one.deletedMs), timeText(one.expiresMs), one.topicId, one.deletedBy]),
+    ["TOPIC", "#PARTITIONS", "DELETED", "KEPT UNTIL", "ID", "DELETED BY", ...hasSizes ? ["#SIZE"] : []],
+    all.map(({ name, partitionCount, deletedMs, expiresMs, topicId, deletedBy, bytes }) => [
+      ...[name, partitionCount, timeText(deletedMs), timeText(expiresMs), topicId, deletedBy],
+      ...hasSizes ? [bytes < 0 ? null : sizeText(bytes)] : [],
+    ]),
   );
 }
 

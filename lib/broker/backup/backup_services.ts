@@ -57,6 +57,8 @@ export interface BackupServices extends BackupScheduler {
   readonly jobs: Jobs;
   /** Returns the command that removes the manual snapshots in a data folder, if that is short of space. */
   snapshotRemedy(folder: string): string | undefined;
+  /** See `SnapshotMaintenance`. */
+  unreplacedTopics(): string[];
   /** Resolves with the reason when another site has taken over. */
   readonly demoted: Promise<string>;
 }
@@ -190,6 +192,7 @@ export function createBackupServices(platform: Platform, options: BackupServices
     jobs: new Jobs(clock),
     snapshotRemedy: (folder) =>
       spaces.some((space) => space.folder === folder && space.isShort) ? maintenance.remedyFor(folder) : undefined,
+    unreplacedTopics: () => maintenance.unreplacedTopics(),
     backups: scheduler.backups,
     demoted: demotion.ended,
     start,

@@ -50,11 +50,17 @@ export interface MonitoredNode {
   readonly delegations: readonly { readonly problem: string | null }[];
 }
 
+/** What the summary says of snapshots and restores; see `BackupServices`. */
+interface WatchedSnapshots {
+  snapshotRemedy(folder: string): string | undefined;
+  unreplacedTopics(): string[];
+}
+
 /** The broker's health. Queried from before the broker joins its cluster until the process exits. */
 export class BrokerHealth implements HealthSource {
   #node: MonitoredNode | null = null;
   #connections: ReadonlySet<Connection> = new Set();
-  #snapshotRemedy: (folder: string) => string | undefined = () => undefined;
+  #snapshots: WatchedSnapshots | null = null;
   #isServing = false;
   #isStopping = false;
   #superseded: string | null = null;
@@ -85,9 +91,8 @@ export class BrokerHealth implements HealthSource {
     this.#connections = connections;
   }
 
-  /** Lets the summary say how to remove the snapshots in a data folder that is short of space. */
-  watchSnapshots(remedy: (folder: string) => string | undefined): void {
-    this.#snapshotRemedy = remedy;
+  watchSnapshots(snapshots: WatchedSnapshots): void {
+    this.#snapshots = snapshots;
   }
 
   /** Records that the broker serves clients. */
@@ -138,6 +143,7 @@ export class BrokerHealth implements HealthSource {
       lostSession: membership.lastLoss && { how: membership.lastLoss.how, agoMs: nowMs - membership.lastLoss.atMs },
       controllerProblems: this.#node!.controller.reportedProblems,
       lostFiles: lostFiles.size + topics.lostConfigCount,
+      unreplacedTopics: this.#snapshots?.unreplacedTopics(),
       vanishedTopics: topics.vanishedNames(),
       damaged: [...partitions.all()].filter((one) => one.damagedRangeCount > 0 && !one.awaitsRepair)
         .map((one) => ({ partition: `${one.topic}/${one.index}`, ...one.damage })),
@@ -147,7 +153,7 @@ export class BrokerHealth implements HealthSource {
       folders: folderStatus(this.disk, resources, wals).map((one) => ({
         ...one,
         path: resolve(one.path),
-        snapshotRemedy: withDetails ? this.#snapshotRemedy(one.path) : undefined,
+        snapshotRemedy: withDetails ? this.#snapshots?.snapshotRemedy(one.path) : undefined,
       })),
     }, withDetails);
     for (const text of this.limitHits.problems(withDetails)) problems.push({ check: "limits", isOutage: false, text });

@@ -33,6 +33,8 @@ export type TopicDefinition = z.infer<typeof topicDefinition>;
 
 const deletion = topicDefinition.extend({ deletedMs: z.number(), deletedBy: z.string().optional() });
 export type DeletedTopic = z.infer<typeof deletion>;
+/** The `deletedBy` of a topic that has made way for another of its name. */
+export const REPLACED = "a restore or undelete";
 /** What is recorded of a topic that is about to be deleted. */
 export type DoomedTopic = Omit<DeletedTopic, "deletedMs">;
 

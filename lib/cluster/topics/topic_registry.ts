@@ -37,7 +37,7 @@ import {
   refusalOfChange,
 } from "../../volume/state/change_lock.ts";
 import { GROUP_SHARD_COUNT } from "../membership/shard_layout.ts";
-import type { TopicDefinition } from "./deleted_topics.ts";
+import { REPLACED, type TopicDefinition } from "./deleted_topics.ts";
 import { warnIfOversized } from "./oversized_limits.ts";
 import type { StoredConfig, StoredTopic, TopicIdentity } from "./topic_files.ts";
 import { collisionKey, OFFSETS_TOPIC, unknownTopic } from "./topic_name.ts";
@@ -472,7 +472,7 @@ export class Topics {
         if (content?.replaces !== undefined) {
           await this.#reloadLocked(fence, name);
           const present = this.#byId.get(content.replaces);
-          if (present !== undefined) await this.#delete(fence, present, "a restore or undelete");
+          if (present !== undefined) await this.#delete(fence, present, REPLACED);
           if (present !== undefined && this.#options.store.deletion.isDeleting(name)) return "still open";
         }
         const taken = await this.#refusalIfTaken(fence, name);

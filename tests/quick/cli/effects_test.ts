@@ -146,3 +146,28 @@ Deno.test("An offset with a thousands separator is refused", async () => {
   assert.match(err, /without a point or a comma/);
   assert.equal(code, 2);
 });
+
+Deno.test("Deleted topics of one name have sizes to choose by", async () => {
+  await using wire = await WireBroker.start();
+  for (const letters of ["abc", ""]) {
+    await wire.createTopic("t");
+    await write(wire, "t", letters, 1000);
+    await wire.deleteTopic("t");
+  }
+  assert.match((await tryAdmin("topics undelete t", wire)).err, /SIZE\n.* 3\.\d KiB\n.* 0 B\n/);
+});
+
+Deno.test("Health names a topic that a restore has deleted and not replaced, until it is back", async () => {
+  await using sites = new Sites();
+  const data = sites.folder();
+  await using wire = await WireBroker.start({ "log.dir": data });
+  await wire.createTopic("t");
+  await admin("snapshots create s", wire);
+  await admin("topics restore t --snapshot s --execute", wire);
+  // What a crash before the last rename leaves.
+  await wire.restart(() => Deno.remove(`${data}/t`, { recursive: true }));
+  const isNamed = async () => /a restore has deleted t, and not replaced it/.test((await tryAdmin("health", wire)).out);
+  await until(isNamed, "the problem");
+  await admin("topics undelete t", wire);
+  assert.equal(await isNamed(), false);
+});

@@ -6,6 +6,7 @@ import { expiryMs, finishesWithin, onTicks, type Timer } from "../../../base/clo
 import type { Component } from "../../../base/lifecycle.ts";
 import { counter, gauge, type Metric } from "../../../base/observability/metric.ts";
 import type { Session } from "../../../cluster/membership/session.ts";
+import { type DeletedTopic, REPLACED } from "../../../cluster/topics/deleted_topics.ts";
 import type { Topics } from "../../../cluster/topics/topic_registry.ts";
 import type { FolderTopicStore } from "../../../cluster/topics/topic_store.ts";
 import type { BrokerConfig } from "../../../config/broker_config.ts";
@@ -39,7 +40,7 @@ export interface SnapshotMaintenanceOptions extends Platform {
 export class SnapshotMaintenance implements Component {
   #timer: Timer | null = null;
   #ticking: Promise<void> = Promise.resolve();
-  #inventory: { readonly snapshots: readonly Snapshot[]; readonly deletedCount: number; readonly atMs: number } | null =
+  #inventory: { readonly snapshots: readonly Snapshot[]; readonly deleted: readonly DeletedTopic[]; readonly atMs: number } | null =
     null;
   #failures = 0;
   #retryAtMs = -Infinity;
@@ -83,6 +84,8 @@ export class SnapshotMaintenance implements Component {
       // The operator leaves the files of the topics that it deletes.
       await topicStore.deletion.sweep();
     }
+    // The replacement may have appeared, and been deleted since.
+    if (this.unreplacedTopics().length > 0) this.#inventory = { ...this.#inventory!, deleted: await topicStore.deleted.list() };
     // Periods are aligned, so the next controller keeps the rhythm, and a clock that was wrong blocks nothing.
     const periodOf = (wallMs: number) => Math.floor(wallMs / this.#intervalMs);
     const isDue = () =>
@@ -109,7 +112,7 @@ export class SnapshotMaintenance implements Component {
     for (const { id } of expired) await snapshotStore.remove(id);
     await snapshotStore.sweep().catch(ignoreDiskError);
     const snapshots = all.filter((one) => isListed(one) && !expired.includes(one));
-    this.#inventory = { snapshots, deletedCount: (await deleted.list()).length, atMs: clock.monotonicMs() };
+    this.#inventory = { snapshots, deleted: await deleted.list(), atMs: clock.monotonicMs() };
   }
 
   /**
@@ -150,6 +153,12 @@ export class SnapshotMaintenance implements Component {
     return this.#remedies.get(folder)?.command;
   }
 
+  /** Returns the topics that were deleted for a replacement which has not appeared, as after a crash between the two. */
+  unreplacedTopics(): string[] {
+    const latest = new Map(this.#inventory?.deleted.map(({ name, deletedBy }) => [name, deletedBy]));
+    return [...latest.keys()].filter((name) => latest.get(name) === REPLACED && !this.options.topics.get(name));
+  }
+
   /** Also names a snapshot that still shares all its files: it would keep whatever the operator deletes next. */
   async #nameManual(folder: string, snapshots: readonly Snapshot[]): Promise<void> {
     const { clock, logger, snapshotStore } = this.options;
@@ -171,7 +180,7 @@ export class SnapshotMaintenance implements Component {
     yield gauge(
       "kaas_deleted_topics",
       "Deleted topics that can still be undeleted. Reported by one broker only.",
-      this.#inventory?.deletedCount ?? null,
+      this.#inventory?.deleted.length ?? null,
     );
     yield gauge(
       "kaas_snapshots",

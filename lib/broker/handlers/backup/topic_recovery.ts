@@ -87,7 +87,7 @@ export const mayClone: AccessRule<ValueOf<typeof cloneTopicRequest>> = (access, 
 export function listDeletedTopicsHandler(
   broker: Broker,
 ): CheckingHandler<ValueOf<typeof listDeletedTopicsRequest>, InputOf<typeof listDeletedTopicsResponse>> {
-  const listings = new CoalescedTask(() => broker.recovery.deleted());
+  const listings = new CoalescedTask(() => broker.recovery.describeDeleted());
   return {
     request: listDeletedTopicsRequest,
     response: listDeletedTopicsResponse,

@@ -143,6 +143,10 @@ function DeletedTopics() {
             columns={[
               { title: "Topic", value: (one) => one.name },
               { title: "Deleted", value: (one) => toTheSecond(one.deletedMs), class: "wide" },
+              { title: "Deleted by", value: (one) => one.deletedBy ?? "–", class: "wide" },
+              ...all.some((one) => one.bytes >= 0)
+                ? [{ title: "Size", value: (one: DeletedTopic) => one.bytes < 0 ? null : one.bytes, format: bytes }]
+                : [],
               { title: "Kept until", value: (one) => toTheSecond(one.expiresMs) },
               { title: "Partitions", value: (one) => one.partitionCount, format: count, class: "wide" },
               { title: "Actions", show: actions, class: "actions" },
