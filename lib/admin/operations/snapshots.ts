@@ -87,7 +87,7 @@ export async function listDeletedTopics(client: ClusterClient) {
 export function deletedTopicLines(all: Awaited<ReturnType<typeof listDeletedTopics>>): string[] {
   const hasSizes = all.some(({ bytes }) => bytes >= 0);
   return tableLines(
-    ["TOPIC", "#PARTITIONS", "DELETED", "KEPT UNTIL", "ID", "DELETED BY", ...hasSizes ? ["#SIZE"] : []],
+    ["TOPIC", "#PARTITIONS", "DELETED", "KEPT UNTIL", "ID", "DELETED BY", ...hasSizes ? ["#SIZE AT LEAST"] : []],
     all.map(({ name, partitionCount, deletedMs, expiresMs, topicId, deletedBy, bytes }) => [
       ...[name, partitionCount, timeText(deletedMs), timeText(expiresMs), topicId, deletedBy],
       ...hasSizes ? [bytes < 0 ? null : sizeText(bytes)] : [],

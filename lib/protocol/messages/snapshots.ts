@@ -79,7 +79,7 @@ export const listDeletedTopicsResponse = response(914, "ListDeletedTopics", {
       expiresMs: int64(),
       /** Null if it was not recorded. */
       deletedBy: string().nullable(0).default(null).tagged(0, 0),
-      /** Measured only if several have the name; otherwise -1. */
+      /** Those in its segments. Measured only if several have the name; otherwise -1. */
       bytes: int64().default(-1).tagged(1, 0),
     }),
   ),

@@ -154,7 +154,7 @@ Deno.test("Deleted topics of one name have sizes to choose by", async () => {
     await write(wire, "t", letters, 1000);
     await wire.deleteTopic("t");
   }
-  assert.match((await tryAdmin("topics undelete t", wire)).err, /SIZE\n.* 3\.\d KiB\n.* 0 B\n/);
+  assert.match((await tryAdmin("topics undelete t", wire)).err, /AT LEAST\n.* [\d.]+ KiB\n.* 0 B\n/);
 });
 
 Deno.test("Health names a topic that a restore has deleted and not replaced, until it is back", async () => {

@@ -32,7 +32,8 @@ import { cloneTopicRequest, undeleteTopicRequest } from "../../../protocol/messa
 import { type ValueOf, ZERO_UUID } from "../../../protocol/schema.ts";
 import { type DetachOptions, EMPTY_IMAGE, linkingFrom, writeLog } from "../../../storage/image/log_image.ts";
 import type { FolderResources } from "../../../storage/log/resources.ts";
-import { type ClosedExtent, closedExtent } from "../../../storage/unopened_log.ts";
+import type { PartitionLog } from "../../../storage/partition_log.ts";
+import { closedSize } from "../../../storage/unopened_log.ts";
 import { withUnservedLog } from "../../../storage/unserved_log.ts";
 import { ignoreDiskError } from "../../../volume/disk/disk.ts";
 import type { Platform } from "../../../volume/platform.ts";
@@ -155,29 +156,22 @@ export class TopicRecovery {
 
   /** Like {@link deleted}, with the sizes of those that share a name, between which a person has to choose. */
   async describeDeleted(): Promise<(DeletedTopic & { readonly expiresMs: number; readonly bytes?: number })[]> {
+    const { disk } = this.options;
     const all = await this.deleted();
     const byName = Map.groupBy(all, ({ name }) => name);
     return await mapLimited(all, 1, async (topic) => {
       if (byName.get(topic.name)!.length === 1) return topic;
-      const extents = await this.#extentsOfDeleted(topic).catch(ignoreDiskError);
-      return extents ? { ...topic, bytes: extents.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0) } : topic;
+      // A listing recovers no log, so it leaves out the last records, which may be in a write-ahead log.
+      const sizes = await this.#eachOfDeleted(topic, (folder) => closedSize(disk, folder)).catch(ignoreDiskError);
+      return sizes ? { ...topic, bytes: sizes.reduce((sum, bytes) => sum + bytes) } : topic;
     });
   }
 
-  #extentsOfDeleted(topic: DeletedTopic): Promise<ClosedExtent[]> {
-    const { disk, config, folders, topicStore: { deleted } } = this.options;
+  /** Calls `read` with the folder of each partition of a deleted topic. */
+  #eachOfDeleted<T>(topic: DeletedTopic, read: (folder: string) => Promise<T>): Promise<T[]> {
+    const { folders, topicStore: { deleted } } = this.options;
     const paths = Array.from({ length: topic.partitionCount }, (_, index) => `${deleted.folderOf(topic)}/${index}`);
-    return mapLimited(paths, AT_ONCE, async (path) => {
-      const { directory } = await folders.locate(path, topic.topicId);
-      // The newest records may still be in a write-ahead log.
-      return await closedExtent(disk, directory) ?? await withUnservedLog(
-        this.options,
-        directory,
-        ({ logStartOffset, logEndOffset: highWatermark, sizeBytes }) =>
-          Promise.resolve({ logStartOffset, highWatermark, sizeBytes }),
-        { compacts: isCompacted(topic.config, config) },
-      );
-    });
+    return mapLimited(paths, AT_ONCE, async (path) => read((await folders.locate(path, topic.topicId)).directory));
   }
 
   /** Removes deleted topics permanently, and returns how many. */
@@ -423,8 +417,10 @@ export class TopicRecovery {
   /** Only the deleted topic has the records that arrived while its replacement was written. */
   async #offsetsOfDeleted(topic: Topic): Promise<InstalledTopic["former"]> {
     const deleted = await this.options.topicStore.deleted.read(topic);
-    const extents = deleted && await this.#extentsOfDeleted(deleted);
-    return extents?.map(({ logStartOffset: start, highWatermark: end }) => ({ start, end })) ?? null;
+    if (deleted === undefined) return null;
+    const compacts = topic.settings["cleanup.policy"].includes("compact");
+    const read = (log: PartitionLog) => Promise.resolve({ start: log.logStartOffset, end: log.logEndOffset });
+    return await this.#eachOfDeleted(deleted, (folder) => withUnservedLog(this.options, folder, read, { compacts }));
   }
 
   /** Makes the checks of {@link install} that need no files. Resolves to the limits before any is lifted. */

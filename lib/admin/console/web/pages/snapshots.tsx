@@ -145,7 +145,11 @@ function DeletedTopics() {
               { title: "Deleted", value: (one) => toTheSecond(one.deletedMs), class: "wide" },
               { title: "Deleted by", value: (one) => one.deletedBy ?? "–", class: "wide" },
               ...all.some((one) => one.bytes >= 0)
-                ? [{ title: "Size", value: (one: DeletedTopic) => one.bytes < 0 ? null : one.bytes, format: bytes }]
+                ? [{
+                  title: "Size at least",
+                  value: (one: DeletedTopic) => one.bytes < 0 ? null : one.bytes,
+                  format: bytes,
+                }]
                 : [],
               { title: "Kept until", value: (one) => toTheSecond(one.expiresMs) },
               { title: "Partitions", value: (one) => one.partitionCount, format: count, class: "wide" },
