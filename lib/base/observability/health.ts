@@ -239,7 +239,10 @@ export function brokerProblems(
   );
   for (const name of state.unreplacedTopics ?? []) {
     const topic = withDetails ? name : "TOPIC";
-    add("restore", `a restore has deleted ${topic}, and not replaced it: run it again, or kaas topics undelete ${topic}`);
+    add(
+      "restore",
+      `a restore has deleted ${topic}, and not replaced it: run it again, or kaas topics undelete ${topic}`,
+    );
   }
   const losses = damaged.flatMap((damage) => damageTexts(damage, state.folders[0].path));
   const named = withDetails ? losses.slice(0, LISTED_PARTITIONS) : [];
