@@ -80,7 +80,11 @@ const ADVICE: readonly [RegExp, string, string][] = [
     "--uncommitted",
     "only committed records are read, unless --uncommitted is given",
   ],
-  [/^--timeout-ms$/, "--follow", "the command stops at the end of the topic, unless --follow is given"],
+  [
+    /^--timeout-ms$/,
+    "--follow",
+    "the command stops at the end of the topic; --wait 5s waits that long for new records",
+  ],
   [
     /^--entity-/,
     "--all-brokers",

@@ -21,6 +21,7 @@ export interface Streams {
   /** Writes to standard output. Returns false if its reader has gone, as `head` does. */
   readonly write: (bytes: Uint8Array) => Promise<boolean>;
   readonly outIsFile: () => boolean;
+  readonly outIsPipe: () => boolean;
 }
 
 /** The streams of this process. */
@@ -45,6 +46,7 @@ export const processStreams: Streams = {
     }
   },
   outIsFile,
+  outIsPipe: () => fstatSync(1).isFIFO(),
 };
 
 let isOutFile: boolean | undefined;

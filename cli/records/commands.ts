@@ -1,8 +1,10 @@
 /** `kaas produce` and `kaas consume`. */
 
 import { Command, Option } from "@commander-js/extra-typings";
-import { collect, integerFrom, withClusterOptions } from "../admin/cluster_options.ts";
+import { collect, integerFrom, secondsFrom, withClusterOptions } from "../admin/cluster_options.ts";
 import type { CommandContext } from "../command_context.ts";
+
+const OTHER_LAYOUTS = ["json", "format", "whole"];
 
 export function produceCommand(context: CommandContext) {
   const command = new Command("produce")
@@ -11,13 +13,30 @@ export function produceCommand(context: CommandContext) {
     .argument("[FILE...]", "files to read (default: standard input)")
     .option("-k, --key <KEY>", "key of the records that have none")
     .option("-H, --header <NAME=TEXT>", "a header for all records (repeatable)", collect)
-    .option("-p, --partition <N>", "partition (default: by key, as in Kafka's Java producer)", integerFrom(0))
+    .option("-p, --partition <N>", "partition (default: by key, as the topic's records show)", integerFrom(0))
+    .addOption(
+      new Option("--partitioner <CLIENT>", "place all keys as this client does")
+        .choices(["java", "librdkafka", "sarama"] as const).conflicts("partition"),
+    )
+    .addOption(
+      new Option("--keep-partitions", "with --json: lines of other topics keep their partitions too")
+        .conflicts(["partition", "partitioner"]),
+    )
+    .addOption(
+      new Option("--key-field <NAME>", "each line is a JSON value, and this field of it is the key")
+        .conflicts([...OTHER_LAYOUTS, "key"]),
+    )
+    .addOption(
+      new Option("--time-field <NAME>", "each line is a JSON value, and this field of it is the timestamp")
+        .conflicts(OTHER_LAYOUTS),
+    )
     .addOption(new Option("-f, --format <FORMAT>", "layout of the input (default: '%v\\n')").conflicts("json"))
     .addOption(new Option("--whole", "each file is one record").conflicts(["format", "json"]))
     .addOption(new Option("--raw", "the input is not text: keep all bytes, and empty lines").conflicts("json"))
     .option("--schema <SUBJECT[:VERSION]>", "the values are JSON; encode them with this registered schema")
     .option("--key-schema <SUBJECT[:VERSION]>", "the keys are JSON; encode them with this registered schema")
     .option("--message <NAME>", "the Protobuf message of the values (default: the first)")
+    .option("--avro-json", "the JSON is Avro's own, in which bytes and decimals have a character for each byte")
     .option("-Z, --tombstones", "write empty values as null")
     .option("--yes", "also write records whose timestamps are past the topic's retention")
     .addOption(
@@ -47,6 +66,10 @@ export function consumeCommand(context: CommandContext) {
     .option("--from <POSITION>", "where to begin in each partition (default: start); 'end' implies --follow")
     .addOption(new Option("--until <POSITION>", "stop before this position (default: end)").conflicts("follow"))
     .option("-F, --follow", "wait for new records")
+    .addOption(
+      new Option("--wait <DURATION>", "like --follow, but stop after this time").argParser(secondsFrom(0.001))
+        .conflicts("until"),
+    )
     .addOption(
       new Option("--filter <EXPRESSION>", "print only the records that match, as in the console")
         .conflicts(["group", "shareGroup"]),
@@ -85,6 +108,7 @@ FORMAT: %k key, %v value, %h headers, %t topic, %p partition, %o offset, %T time
 EXPRESSION: key, value, headers, partition, offset, timestamp; == != < <= > >= contains && || !
   kaas consume orders --filter 'value.total > 100 && headers.source == "web"'
   kaas consume orders --from -10 --follow
+  kaas consume replies --count 1 --wait 5s --fail-if-empty
   kaas consume orders --from yesterday --until today -f '%d %k %v\\n'
   kaas consume orders --json | kaas produce copy --json`,
     )

@@ -1,6 +1,7 @@
 /** Implements `kaas consume`. A group's offsets are committed only after their records were written to the output. */
 
 import { existingTopics } from "../../lib/admin/operations/partitions.ts";
+import { addJsonLine } from "../../lib/admin/records/json_lines.ts";
 import { RegistryClient } from "../../lib/admin/schemas/client.ts";
 import { RecordDecoder } from "../../lib/admin/schemas/record_decoder.ts";
 import { finishesWithin, sleep, systemClock } from "../../lib/base/clock.ts";
@@ -17,16 +18,17 @@ import type { Terminal } from "../terminal.ts";
 import type { FilterFlag } from "./filter_flag.ts";
 import { DEFAULT_FORMAT, escaping, formatPrinter, type Printer } from "./format.ts";
 import { GroupMember } from "./group_member.ts";
-import { jsonLinePrinter } from "./json_lines.ts";
 import { Output, type Prepare, PRINT_MS } from "./output.ts";
 import { parsePosition } from "./position.ts";
-import { decoding } from "./schemas.ts";
+import { decoding, marking } from "./schemas.ts";
 import { ShareMember } from "./share_member.ts";
 
 export interface ConsumeOptions extends ConnectedOptions {
   readonly from?: string | undefined;
   readonly until?: string | undefined;
   readonly follow?: true | undefined;
+  /** In seconds. */
+  readonly wait?: number | undefined;
   readonly filter?: string | undefined;
   readonly count?: number | undefined;
   readonly group?: string | undefined;
@@ -49,7 +51,7 @@ export async function consume(context: CommandContext, names: readonly string[],
   const { terminal, streams } = context;
   const { group: groupId, count = Infinity } = options;
   const from = parsePosition(terminal, "--from", options.from ?? "start", Date.now());
-  const follows = options.follow || (from === "end" && options.until === undefined);
+  const follows = options.follow || options.wait !== undefined || (from === "end" && options.until === undefined);
   const until = follows ? null : parsePosition(terminal, "--until", options.until ?? "end", Date.now());
   // A group's offset cannot skip some records and keep others, so there a time is only a position.
   const isInGroup = groupId !== undefined || options.shareGroup !== undefined;
@@ -61,6 +63,15 @@ export async function consume(context: CommandContext, names: readonly string[],
   if (groupId !== undefined && names.some((name) => name.includes(":"))) {
     throw new UsageError(["--group: the group assigns the partitions; name whole topics"]);
   }
+  if (isInGroup && !follows && count === Infinity && options.until === undefined && streams.outIsPipe()) {
+    const all = groupId === undefined ? "--wait" : "--until end";
+    throw new UsageError([
+      `the group would pass records that the next program may never read, as with head; give --count, or ${all} if it reads all`,
+    ]);
+  }
+  if (follows && options.failIfEmpty && options.timeout !== undefined && options.wait === undefined) {
+    throw new UsageError(["--timeout: limits each response of a broker; to limit the time for records, give --wait"]);
+  }
   await withCluster(context, options, async (client) => {
     await refuseTimeAsOffset(client, names, "--from", from);
     await refuseTimeAsOffset(client, names, "--until", until);
@@ -68,7 +79,7 @@ export async function consume(context: CommandContext, names: readonly string[],
     if (options.shareGroup !== undefined) {
       const member = new ShareMember(client, options.shareGroup, await topicsAndPartitions(client, names, "TOPIC"));
       await member.begin(from);
-      return await consumeQueue(context, member, output, follows);
+      return await consumeQueue(context, member, output, follows, deadlineOf(options));
     }
     const leaders = client.leaders();
     const { clock } = leaders;
@@ -98,6 +109,7 @@ export async function consume(context: CommandContext, names: readonly string[],
       }
       return true;
     };
+    const isOver = deadlineOf(options);
     try {
       while (signal === null && output.count < count) {
         await member?.keepUp();
@@ -107,6 +119,7 @@ export async function consume(context: CommandContext, names: readonly string[],
               `group ${groupId} assigned no partition to this consumer; stop another member, or use another group`,
             );
           }
+          if (isOver()) return;
           await sleep(clock, UNASSIGNED_PAUSE_MS);
           continue;
         }
@@ -115,7 +128,7 @@ export async function consume(context: CommandContext, names: readonly string[],
         if (!await finishes(printing)) break;
         if (!await printing) return;
         await member?.commit();
-        if (!follows && reader.isDone) return;
+        if (follows ? isOver() : reader.isDone) return;
         // In a pipe, the next program may be writing to the same terminal.
         if (terminal.errIsTerminal && streams.outIsFile()) {
           bar.advance(output.seen - before, counted(output.count, "record"));
@@ -133,6 +146,12 @@ export async function consume(context: CommandContext, names: readonly string[],
   if (terminal.errIsTerminal && !follows) terminal.err("No records. --follow waits for new ones.\n");
 }
 
+/** Returns a function that tells whether the time of `--wait` has passed. */
+function deadlineOf({ wait = Infinity }: ConsumeOptions): () => boolean {
+  const endMs = systemClock.monotonicMs() + 1000 * wait;
+  return () => systemClock.monotonicMs() >= endMs;
+}
+
 /** Times in ms since 1970. The end is exclusive. */
 interface Period {
   readonly fromMs: number;
@@ -148,7 +167,7 @@ function periodOf(from: Position, until: Position | null): Period | null {
 function printerOf({ json, nested, raw, format = DEFAULT_FORMAT }: ConsumeOptions, terminal: Terminal): Printer {
   const isEscaping = terminal.outIsTerminal && !raw;
   if (!json && !nested) return formatPrinter(format, isEscaping);
-  const printer = jsonLinePrinter(nested === true);
+  const printer: Printer = (record, out) => addJsonLine(record, out, nested);
   return isEscaping ? escaping(printer) : printer;
 }
 
@@ -161,8 +180,10 @@ function preparation(
 ): Prepare {
   const decoder = new RecordDecoder(RegistryClient.of(client), systemClock);
   // JSON lines are for exact copies.
-  const isDecoded = decode || !(raw || json || nested);
-  const shown: Prepare = isDecoded ? decoding(decoder, terminal, decode === true) : (record) => record;
+  const isForLines = Boolean(json || nested);
+  const undecoded: Prepare = isForLines ? marking(decoder, terminal) : (record) => record;
+  const isDecoded = decode || !(raw || isForLines);
+  const shown = isDecoded ? decoding(decoder, terminal, { isStrict: decode === true, isForLines }) : undecoded;
   const matching: Prepare = filter === null
     ? shown
     : async (record) => await filter.matches(record, decoder) ? shown(record) : null;
@@ -186,8 +207,14 @@ async function refuseTimeAsOffset(
   throw new UsageError([`${flag}: no partition reaches offset ${offset}; for the time, write ${time}`]);
 }
 
-/** Prints records until the queue has none to give, or with `follows` until a signal. */
-async function consumeQueue(context: CommandContext, member: ShareMember, output: Output, follows: boolean) {
+/** Prints records until the queue has none to give, or with `follows` until a signal or the deadline. */
+async function consumeQueue(
+  context: CommandContext,
+  member: ShareMember,
+  output: Output,
+  follows: boolean,
+  isOver: () => boolean,
+) {
   let signal: string | null = null;
   let isRead = true;
   void context.nextStopSignal().then((name) => signal = name);
@@ -198,7 +225,7 @@ async function consumeQueue(context: CommandContext, member: ShareMember, output
     return isRead = await printing;
   }
   try {
-    while (room() > 0) if (!await member.poll({ room, take }) && !follows) break;
+    while (room() > 0) if ((!await member.poll({ room, take }) && !follows) || isOver()) break;
   } finally {
     await member.leave();
   }

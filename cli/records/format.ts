@@ -1,6 +1,7 @@
 /** The `--format` of records, such as `%k %v\n`, for output and input. Keys and values pass through as bytes. */
 
 import { Buffer } from "node:buffer";
+import type { InputRecord } from "../../lib/admin/records/json_lines.ts";
 import { UsageError } from "../../lib/base/command_errors.ts";
 import { printable } from "../../lib/base/text_table.ts";
 import type { ReadRecord } from "../../lib/network/client/record_reader.ts";
@@ -21,7 +22,7 @@ export interface InputLayout {
   /** Returns why a piece of the input is not to be written, to follow "N lines"; null for a record. */
   whySkipped?(bytes: Uint8Array, topic: string): string | null;
   /** @throws {SyntaxError} */
-  parse(bytes: Uint8Array): NewRecord;
+  parse(bytes: Uint8Array): InputRecord;
 }
 
 const ESCAPES: Readonly<Record<string, string>> = {

@@ -1,10 +1,11 @@
 /** Cuts the input of `kaas produce` into records. */
 
 import { Buffer } from "node:buffer";
+import type { InputRecord } from "../../lib/admin/records/json_lines.ts";
+import type { RecordLoader } from "../../lib/admin/records/loader.ts";
 import { CommandFailure } from "../../lib/base/command_errors.ts";
 import { utf8Chunks } from "../../lib/base/text_decoding.ts";
 import { sizeText } from "../../lib/base/text_table.ts";
-import type { NewRecord } from "../../lib/network/client/record_writer.ts";
 import { concatenate } from "../../lib/protocol/records/concatenate.ts";
 import type { Input } from "../streams.ts";
 import { indexOfBytes, type InputLayout } from "./format.ts";
@@ -21,6 +22,7 @@ export interface TextRules {
 export interface Reading {
   readonly topic: string;
   readonly layout: InputLayout;
+  readonly loader: RecordLoader;
   /** Null for exact bytes. */
   readonly text: TextRules | null;
 }
@@ -40,9 +42,9 @@ const MAX_RECORD_BYTES = 100 * 1024 * 1024;
  */
 export async function* readRecords(
   input: Input,
-  { topic, layout, text }: Reading,
+  { topic, layout, loader, text }: Reading,
   skipped = new Map<string, number>(),
-): AsyncGenerator<{ records: NewRecord[]; bytes: number }> {
+): AsyncGenerator<{ records: InputRecord[]; bytes: number }> {
   const { terminator, whySkipped, parse } = layout;
   const unit = terminator?.filter((byte) => byte === LF).length === 1 ? "line" : "record";
   const skipsBlanks = text?.keepsBlankLines === false;
@@ -51,13 +53,17 @@ export async function* readRecords(
   try {
     for await (const pieces of split(text ? { ...input, chunks: textOf(input, text) } : input, terminator)) {
       const bytes = pieces.reduce((sum, { length }) => sum + length + (terminator?.length ?? 0), 0);
-      const records: NewRecord[] = [];
+      const records: InputRecord[] = [];
       let problem: string | null = null;
       try {
         for (const piece of pieces) {
           const why = skipsBlanks && isBlank(piece) ? BLANK : whySkipped?.(piece, topic) ?? null;
-          if (why === null) records.push(parse(piece));
-          else skipped.set(why, (skipped.get(why) ?? 0) + 1);
+          if (why === null) {
+            const record = parse(piece);
+            const lookup = loader.encode(record);
+            if (lookup) await lookup;
+            records.push(record);
+          } else skipped.set(why, (skipped.get(why) ?? 0) + 1);
           count++;
         }
       } catch (error) {

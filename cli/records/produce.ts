@@ -3,9 +3,10 @@
  * and acknowledged before more is written.
  */
 
+import { type LoadOptions, RecordLoader } from "../../lib/admin/records/loader.ts";
 import { shellWord } from "../../lib/base/advice.ts";
 import { type Clock, systemRandom, until } from "../../lib/base/clock.ts";
-import { CommandFailure } from "../../lib/base/command_errors.ts";
+import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
 import { counted } from "../../lib/base/counted.ts";
 import { isRetriable, KafkaError } from "../../lib/base/errors.ts";
 import type { ClusterClient } from "../../lib/network/client/cluster_client.ts";
@@ -17,12 +18,12 @@ import { type ConnectedOptions, withCluster } from "../admin/cluster_options.ts"
 import type { CommandContext } from "../command_context.ts";
 import { ProgressBar } from "../progress_bar.ts";
 import { expiryCheck } from "./expired_records.ts";
+import { fieldLayout, type FieldOptions } from "./field_layout.ts";
 import { DEFAULT_FORMAT, formatLayout, type InputLayout, parseHeader } from "./format.ts";
 import { BLANK, inSmallChunks, isPlainlyValid, readRecords, type TextRules } from "./input_records.ts";
 import { jsonLayout } from "./json_lines.ts";
-import { encodingLayout, type EncodingOptions } from "./schemas.ts";
 
-export interface ProduceOptions extends ConnectedOptions, EncodingOptions {
+export interface ProduceOptions extends ConnectedOptions, LoadOptions, FieldOptions {
   readonly key?: string | undefined;
   readonly header?: readonly string[] | undefined;
   readonly partition?: number | undefined;
@@ -45,24 +46,25 @@ export async function produce(
   options: ProduceOptions,
 ): Promise<void> {
   const { terminal, streams } = context;
-  const plainLayout = layoutOf(options);
+  if (options.keepPartitions && !options.json) throw new UsageError(["--keep-partitions: needs --json"]);
+  const layout = layoutOf(options);
   const inputs = await Promise.all(
     (files.length === 0 ? ["-"] : files).map((file) =>
       streams.input(file).catch((error) => {
         if (!(error.cause instanceof Deno.errors.NotFound)) throw error;
-        throw new CommandFailure(
-          `cannot read ${file}: there is no such file. To send it as text: echo ${
-            shellWord(file)
-          } | kaas produce ${topic}`,
-        );
+        // The name of a file is no record, and the advice has none of the flags.
+        const isText = layout.takesAnything && !options.whole && !/[./\\]\w+$/.test(file);
+        const advice = isText ? `. To send it as text: echo ${shellWord(file)} | kaas produce ${topic}` : "";
+        throw new CommandFailure(`cannot read ${file}: there is no such file${advice}`);
       })
     ),
   );
   const isTyped = inputs.some(({ isTerminal }) => isTerminal);
   const skipped = new Map<string, number>();
   const count = await withCluster(context, options, async (client) => {
-    const reading = { topic, layout: await encodingLayout(client, plainLayout, options), text: textRulesOf(options) };
     const leaders = client.leaders();
+    const loader = await RecordLoader.open(client, leaders, topic, options);
+    const reading = { topic, layout, loader, text: textRulesOf(options) };
     let creation: Promise<unknown> | undefined;
     // A file that is refused leaves no new topic behind.
     const requireTopic = () =>
@@ -76,6 +78,11 @@ export async function produce(
         if (await isPlainlyValid(await streams.input(name), reading)) continue;
         for await (const { records } of readRecords(inSmallChunks(await streams.input(name)), reading)) {
           if (!options.yes) await refuseExpired(records);
+          // Other records can always be placed.
+          const doubtful = records.filter(({ value = null, partition, formerPartition }) =>
+            value === null || (partition ?? formerPartition ?? 0) > 0
+          );
+          if (doubtful.length > 0) await requireTopic().then(() => loader.place(doubtful));
         }
       }
       await requireTopic();
@@ -84,6 +91,7 @@ export async function produce(
         const read = readRecords(input, reading, skipped);
         for await (const { records, bytes } of input.size < Infinity ? oneAhead(read) : read) {
           if (!options.yes) await refuseExpired(records);
+          await loader.place(records);
           await writer.write(records);
           if (!isTyped) bar.advance(bytes, counted(writer.acknowledged, "record"));
         }
@@ -123,11 +131,13 @@ async function* oneAhead<T>(items: AsyncIterator<T>): AsyncGenerator<T> {
 
 /** Returns the layout of the input. Its records are completed from the flags. */
 function layoutOf(options: ProduceOptions): InputLayout {
-  const { format = DEFAULT_FORMAT, json, whole } = options;
-  const { parse, ...layout } = json ? jsonLayout : whole ? wholeLayout : formatLayout(format);
+  const { format = DEFAULT_FORMAT, json, whole, keyField, timeField, schema, keySchema } = options;
+  const textLayout = (keyField ?? timeField) === undefined ? formatLayout(format) : fieldLayout(options);
+  const { parse, ...layout } = json ? jsonLayout : whole ? wholeLayout : textLayout;
   const common = (options.header ?? []).map(parseHeader);
   return {
     ...layout,
+    takesAnything: layout.takesAnything === true && (schema ?? keySchema) === undefined,
     parse(bytes) {
       const record = parse(bytes);
       record.partition ??= options.partition;

@@ -1,88 +1,31 @@
 /** Records with registered schemas, as JSON on the command line. */
 
-import { isUtf8 } from "node:buffer";
-import { RegistryClient } from "../../lib/admin/schemas/client.ts";
+import type { LineRecord } from "../../lib/admin/records/json_lines.ts";
+import { markDecoded, schemaMarker } from "../../lib/admin/records/line_schemas.ts";
 import type { Decoded, RecordDecoder } from "../../lib/admin/schemas/record_decoder.ts";
 import { CommandFailure } from "../../lib/base/command_errors.ts";
 import { errorText } from "../../lib/base/observability/logger.ts";
 import { printable } from "../../lib/base/text_table.ts";
-import type { ClusterClient } from "../../lib/network/client/cluster_client.ts";
 import type { ReadRecord } from "../../lib/network/client/record_reader.ts";
 import { ByteSink } from "../../lib/protocol/records/byte_sink.ts";
 import { RegistryError } from "../../lib/registry/api.ts";
-import { parseSchema } from "../../lib/registry/formats/parse_schema.ts";
-import { type RecordPart, schemaHeaderOf, withSchemaId } from "../../lib/registry/schema_ids.ts";
-import { type Terminal } from "../terminal.ts";
-import type { InputLayout } from "./format.ts";
-
-const PARTS: readonly RecordPart[] = ["value", "key"];
-const utf8 = new TextDecoder();
-
-export interface EncodingOptions {
-  /** `SUBJECT` or `SUBJECT:VERSION`. */
-  readonly schema?: string | undefined;
-  readonly keySchema?: string | undefined;
-  readonly message?: string | undefined;
-}
-
-/** Returns a layout that also encodes keys and values from JSON. @throws {RegistryError} */
-export async function encodingLayout(
-  client: ClusterClient,
-  layout: InputLayout,
-  options: EncodingOptions,
-): Promise<InputLayout> {
-  const registry = RegistryClient.of(client);
-  if (options.keySchema !== undefined) layout = await encoding(registry, layout, "key", options.keySchema);
-  return options.schema === undefined
-    ? layout
-    : await encoding(registry, layout, "value", options.schema, options.message);
-}
-
-async function encoding(
-  registry: RegistryClient,
-  layout: InputLayout,
-  part: RecordPart,
-  name: string,
-  message?: string,
-): Promise<InputLayout> {
-  const [, subject, version] = /^(.*?)(?::(\d+))?$/s.exec(name)!;
-  const registered = await registry.version(subject, version ? Number(version) : undefined);
-  const schema = await parseSchema(await registry.sourceOf(registered));
-  const header = schemaHeaderOf(part);
-  const prefix = withSchemaId(registered.id, new Uint8Array(0));
-  const out = new ByteSink();
-  return {
-    ...layout,
-    takesAnything: false,
-    parse(bytes) {
-      const record = layout.parse(bytes);
-      const json = record[part];
-      if (json === null || json === undefined) return record;
-      // A copied header would name another schema, and take precedence.
-      record.headers = record.headers?.filter(({ key }) => key !== header);
-      try {
-        const data = schema.encode(typeof json === "string" ? json : strictText(json), message);
-        out.add(prefix);
-        out.add(data);
-        record[part] = out.take();
-        return record;
-      } catch (error) {
-        throw new SyntaxError(`the ${part} does not match the schema of ${subject}: ${(error as Error).message}`);
-      }
-    },
-  };
-}
-
-/** A decoder that is itself strict takes several times as long. @throws {SyntaxError} */
-function strictText(bytes: Uint8Array): string {
-  const text = utf8.decode(bytes);
-  if (text.includes("\ufffd") && !isUtf8(bytes)) throw new SyntaxError("not UTF-8 text");
-  return text;
-}
+import { RECORD_PARTS as PARTS, type RecordPart } from "../../lib/registry/schema_ids.ts";
+import type { Terminal } from "../terminal.ts";
+import type { Prepare } from "./output.ts";
 
 /** Says where a record is that could not be decoded, and why. */
 export function problemText({ topic, partition, offset }: ReadRecord, problem: string): string {
   return `${topic}/${partition}, offset ${offset}: ${printable(problem)}`;
+}
+
+/** Returns a function that names the schemas of records in their JSON lines, and warns once if it cannot. */
+export function marking(decoder: RecordDecoder, terminal: Terminal): Prepare {
+  let hasWarned = false;
+  return schemaMarker(decoder, (error, record) => {
+    const problem = problemText(record, errorText(error, { forPeople: true }));
+    if (!hasWarned) terminal.err(`${problem}. kaas produce cannot check the schema IDs of such lines.\n`);
+    hasWarned = true;
+  });
 }
 
 /**
@@ -90,19 +33,22 @@ export function problemText({ topic, partition, offset }: ReadRecord, problem: s
  * unless it has to look up a schema. Any binary data can look as if it named one, so what cannot be decoded stays as it
  * is, with one warning.
  * @param isStrict whether to throw {@link CommandFailure} instead
+ * @param isForLines whether the records are printed as JSON lines, which say how to encode them again
  */
 export function decoding(
   decoder: RecordDecoder,
   terminal: Terminal,
-  isStrict: boolean,
-): (record: ReadRecord) => ReadRecord | Promise<ReadRecord> {
+  { isStrict, isForLines }: { isStrict: boolean; isForLines: boolean },
+): Prepare {
   const texts = new ByteSink();
   let hasFailed = false;
 
-  function bytesOf({ json }: Decoded): Uint8Array {
+  function replace(record: LineRecord, part: RecordPart, decoded: Decoded | null): void {
+    if (decoded === null) return;
+    if (isForLines) markDecoded(record, part, decoded);
     const start = texts.length;
-    texts.addText(json);
-    return texts.written(start);
+    texts.addText(decoded.json);
+    record[part] = texts.written(start);
   }
 
   function fail(record: ReadRecord, error: Error): void {
@@ -118,13 +64,13 @@ export function decoding(
     for (let at = first; at < PARTS.length; at++) {
       const decoded = decoder.decode(record, PARTS[at]);
       if (decoded instanceof Promise) return decodeLater(record, at, decoded);
-      if (decoded !== null) record[PARTS[at]] = bytesOf(decoded);
+      replace(record, PARTS[at], decoded);
     }
     return record;
   }
 
-  async function decodeLater(record: ReadRecord, at: number, decoded: Promise<Decoded>): Promise<ReadRecord> {
-    await decoded.then((late) => record[PARTS[at]] = bytesOf(late), (error) => fail(record, error));
+  async function decodeLater(record: ReadRecord, at: number, decoded: Promise<Decoded | null>): Promise<ReadRecord> {
+    await decoded.then((late) => replace(record, PARTS[at], late), (error) => fail(record, error));
     return decodeParts(record, at + 1);
   }
 

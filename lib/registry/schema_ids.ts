@@ -9,6 +9,7 @@ import type { RecordsFault } from "../protocol/records/fault.ts";
 import { summarizeRecords } from "../protocol/records/summary.ts";
 
 export type RecordPart = "key" | "value";
+export const RECORD_PARTS: readonly RecordPart[] = ["value", "key"];
 /** An ID, or a GUID. */
 export type SchemaId = number | string;
 
@@ -30,11 +31,9 @@ export function splitSchemaId(bytes: Uint8Array): { id: SchemaId; rest: Uint8Arr
   return { id, rest: bytes.subarray(size) };
 }
 
-export function withSchemaId(id: number, data: Uint8Array): Uint8Array {
-  const bytes = new Uint8Array(ID_BYTES[0] + data.length);
-  new DataView(bytes.buffer).setInt32(1, id);
-  bytes.set(data, ID_BYTES[0]);
-  return bytes;
+/** The reverse of {@link splitSchemaId}. */
+export function schemaIdBytes(id: SchemaId): Uint8Array {
+  return Uint8Array.fromHex(typeof id === "number" ? id.toString(16).padStart(10, "0") : `01${id.replaceAll("-", "")}`);
 }
 
 /**

@@ -19,7 +19,7 @@ export interface Queries {
   offsets(input: { topic: string; partitions: number[] }): OffsetRange[];
   settings(input: SettingsOwner): readonly Setting[];
   search(input: Search): SearchStep;
-  message(input: TopicPartition & { offset: number }): Message;
+  message(input: TopicPartition & { offset: number } & Pick<Search, "isDownload">): Message;
   /** `missing` has the brokers that could not list theirs. */
   clients(input: Nothing): { clients: readonly Client[]; missing: readonly number[] };
   groups(input: Nothing): GroupSummary[];
@@ -294,6 +294,8 @@ export interface Message {
   headers: [name: string, value: Payload | null][];
   /** Whether anything was shortened. The operation `message` returns the whole record. */
   isCut: boolean;
+  /** In a download, unless the message was shortened: its line of `kaas consume --json`. */
+  line?: string | undefined;
 }
 
 /** The offsets of a partition from `start` up to, but without, `end`. */
@@ -313,6 +315,8 @@ export interface Search {
   filter: string;
   /** That of the times in an expression. */
   timeZone?: string | undefined;
+  /** That of the first step, so that "5m ago" means the same in all. */
+  nowMs?: number | undefined;
   /** The most messages that this step returns. */
   limit: number;
   /** That of the first step. The offsets of a search mean nothing in another topic of the same name. */
@@ -327,8 +331,9 @@ export interface Search {
 
 export interface SearchStep {
   topicId?: string;
+  nowMs?: number | undefined;
   messages: Message[];
-  /** How many records this step has searched, and how many of those name a schema but could not be decoded. */
+  /** How many records this step has searched, and how many of those could not be decoded. */
   searched: number;
   undecoded: number;
   /** Why the first of them could not. */

@@ -1,11 +1,11 @@
 /** Records as filters and people see them: as text, as JSON, or decoded with a registered schema. */
 
 import { Buffer } from "node:buffer";
-import { parseExactJson } from "../../base/int64.ts";
 import { errorText } from "../../base/observability/logger.ts";
 import type { ReadRecord } from "../../network/client/record_reader.ts";
 import type { RecordPart } from "../../registry/schema_ids.ts";
-import type { Decoded, RecordDecoder } from "../schemas/record_decoder.ts";
+import { type Decoded, isOutage, type RecordDecoder } from "../schemas/record_decoder.ts";
+import { parseValues } from "./values.ts";
 
 /** Larger data is not parsed, since the result can take many times its size. */
 const MAX_PARSED_BYTES = 4 << 20;
@@ -17,8 +17,16 @@ export class Content {
   #text: string | undefined;
   #json: { value: unknown } | null | undefined;
 
-  /** @param problem why data that is too large, or names a schema, could not be decoded */
-  constructor(bytes: Uint8Array, readonly decoded: Decoded | null = null, readonly problem?: string) {
+  /**
+   * @param problem why a filter sees only the bytes: they are too large, or name a schema and could not be decoded
+   * @param isOutage whether that is because the registry does not answer
+   */
+  constructor(
+    bytes: Uint8Array,
+    readonly decoded: Decoded | null = null,
+    public problem?: string,
+    readonly isOutage = false,
+  ) {
     this.bytes = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
   }
 
@@ -37,12 +45,22 @@ export class Content {
   get json(): { value: unknown } | null {
     if (this.#json !== undefined) return this.#json;
     try {
-      if (this.decoded) return this.#json = { value: parseExactJson(this.decoded.typedJson()) };
-      const isCandidate = this.bytes.length <= MAX_PARSED_BYTES && /^\s*[[{]/.test(this.text);
-      return this.#json = isCandidate ? { value: parseExactJson(this.text) } : null;
+      const { decoded } = this;
+      if (decoded) return this.#json = { value: parseValues(decoded.known.schema.decode(decoded.data, "typed")) };
+      return this.#json = this.#looksLikeJson() ? { value: parseValues(this.text.trimStart()) } : null;
     } catch {
       return this.#json = null;
     }
+  }
+
+  /** Returns the JSON for a filter to select from. If that is broken, the filter's answer has a {@link problem}. */
+  members(): unknown {
+    if (this.json === null && this.#looksLikeJson()) this.problem ??= "the text is not valid JSON";
+    return this.json?.value;
+  }
+
+  #looksLikeJson(): boolean {
+    return this.bytes.length <= MAX_PARSED_BYTES && /^\s*[[{]/.test(this.text);
   }
 }
 
@@ -59,7 +77,12 @@ async function contentOf(record: ReadRecord, part: RecordPart, decoder: RecordDe
   try {
     return new Content(bytes, await decoder.decode(record, part));
   } catch (error) {
-    return new Content(bytes, null, errorText(error, { forPeople: true }).slice(0, MAX_PROBLEM_LENGTH));
+    return new Content(
+      bytes,
+      null,
+      errorText(error, { forPeople: true }).slice(0, MAX_PROBLEM_LENGTH),
+      isOutage(error),
+    );
   }
 }
 

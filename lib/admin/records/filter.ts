@@ -4,6 +4,7 @@ import jsepModule from "jsep";
 import { CommandFailure } from "../../base/command_errors.ts";
 import { exactJson } from "../../base/int64.ts";
 import { Content, type DecodedRecord } from "./content.ts";
+import { compareNumbers, isNumber, LongNumber, negated, numberOf, Time } from "./values.ts";
 
 /** The syntax that is allowed. */
 type Node =
@@ -34,6 +35,8 @@ const texts = new WeakMap<object, string>();
 function textOf(value: unknown): string {
   if (typeof value !== "object" || value === null) return String(value);
   if (value instanceof Content) return value.plainText;
+  if (value instanceof LongNumber) return value.text;
+  if (value instanceof Time) return textOf(value.number);
   try {
     if (!texts.has(value)) texts.set(value, exactJson(value));
   } catch {
@@ -43,21 +46,13 @@ function textOf(value: unknown): string {
   return texts.get(value)!;
 }
 
-/** Keeps all digits of a 64-bit ID. */
-function numberOf(text: string): number | bigint {
-  return /^-?\d{16,40}$/.test(text) ? BigInt(text) : Number(text || NaN);
-}
-
-function isNumber(value: unknown): boolean {
-  return typeof value === "number" || typeof value === "bigint";
-}
-
-/** Compares as numbers if one side is a number, and otherwise as text. NaN if the two cannot be compared. */
+/** Compares as times if both sides are, as numbers if one side is, and otherwise as text. NaN if that is impossible. */
 function order(a: unknown, b: unknown): number {
   if (a === null || b === null) return a === b ? 0 : NaN;
-  const isNumeric = isNumber(a) || isNumber(b);
-  const [x, y] = [a, b].map((one) => isNumeric ? numberOf(textOf(one)) : textOf(one));
-  return x < y ? -1 : x > y ? 1 : x <= y ? 0 : NaN;
+  const [first, second] = [Time.of(a), Time.of(b)];
+  if (first && second && first.kind === second.kind) return Math.sign(Number(first.nanos - second.nanos));
+  const [x, y] = [textOf(a), textOf(b)];
+  return isNumber(a) || isNumber(b) ? compareNumbers(x, y) : x < y ? -1 : Number(x > y);
 }
 
 const operators: Record<string, (a: unknown, b: unknown) => unknown> = {
@@ -72,15 +67,15 @@ const operators: Record<string, (a: unknown, b: unknown) => unknown> = {
   "contains": (a, b) => a !== null && textOf(a).includes(sought(textOf(b))),
 };
 
-/** With a schema, a key or value may be a mere string, number or null. */
+/** With a schema, a key or value may be a mere string, number, time or null. */
 function scalarOf(content: Content | null): unknown {
   const value = content?.decoded ? content.json?.value : undefined;
-  return value === undefined || (typeof value === "object" && value !== null) ? content : value;
+  return value === undefined || (typeof value === "object" && value !== null && !isNumber(value)) ? content : value;
 }
 
 function member(owner: unknown, name: string): unknown {
-  const object = Object(owner instanceof Content ? owner.json?.value : owner);
-  return Object.hasOwn(object, name) ? object[name] : null;
+  const object = Object(owner instanceof Content ? owner.members() : owner);
+  return !isNumber(object) && Object.hasOwn(object, name) ? object[name] : null;
 }
 
 /** Returns ms since 1970 for a time that a person has written, or NaN. */
@@ -119,13 +114,19 @@ function operand(node: Node, other: Node, timeOf: TimeParser): Term {
   }
   if (!isWord(node)) return compile(node, timeOf);
   if (name === "partition" || name === "offset") throw new Error(`${name} is a number, and ${node.raw} is not`);
-  const value = name === "timestamp" ? timeOf(node.value) : node.value;
-  if (Number.isNaN(value)) {
-    throw new Error(
-      `${node.raw} is no time, or an ambiguous one; write one such as "2026-01-31 12:00 +0100" or "2h ago"`,
-    );
+  if (name === "timestamp" && Number.isNaN(timeOf(node.value))) {
+    throw new Error(`${node.raw} is no time, or an ambiguous one; write ${Time.EXAMPLES.instant}`);
   }
-  return () => value;
+  return () => node.value;
+}
+
+/** Returns quoted text as a time of the kind that it is compared with. Otherwise, it stays text. */
+function asTimeFor(other: unknown, { value, raw }: { value: string; raw: string }, timeOf: TimeParser): unknown {
+  const kind = Time.of(other)?.kind;
+  if (kind === undefined) return value;
+  const time = Time.written(value, kind, timeOf);
+  if (time !== null || !(other instanceof Time)) return time ?? value;
+  throw new CommandFailure(`invalid expression: ${raw} is compared with a time; write ${Time.EXAMPLES[kind]}`);
 }
 
 function compile(node: Node, timeOf: TimeParser): Term {
@@ -137,6 +138,7 @@ function compile(node: Node, timeOf: TimeParser): Term {
     const field = fields.find((name) => name === node.name);
     if (field === undefined) throw new Error(`${node.name} is none of ${fields.join(", ")}; put text in quotes`);
     if (field === "key" || field === "value") return (record) => scalarOf(record[field]);
+    if (field === "timestamp") return ({ timestamp }) => new Time("timestamp-millis", timestamp);
     if (field !== "headers") return (record) => record[field];
     return ({ headers }) => Object.fromEntries(headers.map(([name, value]) => [name, value && value.text]));
   }
@@ -147,18 +149,21 @@ function compile(node: Node, timeOf: TimeParser): Term {
   }
   if (node.type === "UnaryExpression" && ["!", "-"].includes(node.operator)) {
     const argument = compile(node.argument, timeOf);
-    return node.operator === "!" ? (record) => !argument(record) : (record) => -numberOf(textOf(argument(record)));
+    return node.operator === "!" ? (record) => !argument(record) : (record) => negated(textOf(argument(record)));
   }
   if (node.type === "BinaryExpression" && node.operator in operators) {
     const { operator, left, right } = node;
     const [ofLeft, ofRight] = operator === "contains" || isLogical(node)
       ? [compile(left, timeOf), compile(right, timeOf)]
       : [operand(left, right, timeOf), operand(right, left, timeOf)];
-    const text = /[<>]/.test(operator) && [left, right].find(isWord);
+    const word = operator === "contains" || isLogical(node) ? undefined : [left, right].find(isWord);
+    const [own, other] = word === left ? [0, 1] : [1, 0];
+    const isOrdering = /[<>]/.test(operator);
     return (record) => {
-      const sides = [ofLeft(record), ofRight(record)] as const;
-      if (text && sides.some(isNumber) && sides.includes(text.value)) {
-        throw new CommandFailure(`invalid expression: ${text.raw} is compared with a number`);
+      const sides: [unknown, unknown] = [ofLeft(record), ofRight(record)];
+      if (word) sides[own] = asTimeFor(sides[other], word, timeOf);
+      if (word && isOrdering && isNumber(sides[other]) && sides[own] === word.value) {
+        throw new CommandFailure(`invalid expression: ${word.raw} is compared with a number`);
       }
       return operators[operator](...sides);
     };
@@ -173,7 +178,8 @@ export type RecordFilter = (record: DecodedRecord) => boolean;
 export function expressionFilter(expression: string, timeOf: TimeParser): RecordFilter {
   try {
     const root = jsep(expression);
-    const term = compile(root, timeOf);
+    const times = new Map<string, number>();
+    const term = compile(root, (text) => times.get(text) ?? times.set(text, timeOf(text)).get(text)!);
     requireConditions(root);
     return (record) => Boolean(term(record));
   } catch (error) {

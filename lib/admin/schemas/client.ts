@@ -103,6 +103,11 @@ export class RegistryClient {
     return this.#schemas(path);
   }
 
+  /** Yields all versions of the default context, also the soft-deleted ones. */
+  allVersions(): AsyncGenerator<RegisteredSchema> {
+    return this.#schemas("/schemas?deleted=true");
+  }
+
   /** Returns the versions that a subject has itself. If it is an alias, the calls under `/subjects` show its target's. */
   async ownVersions(subject: string, withDeleted: boolean): Promise<RegisteredSchema[]> {
     const path = restPath`/schemas?subjectPrefix=${subject}&deleted=${withDeleted}`;

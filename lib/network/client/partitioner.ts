@@ -1,12 +1,30 @@
-/** Chooses a key's partition as Kafka's Java producer does, so that both send a key to the same partition. */
+/** Chooses a key's partition as the default partitioners of Kafka's clients do. They all hash differently. */
+
+import { crc32 } from "node:zlib";
 
 const SEED = 0x9747b28c;
 const MULTIPLIER = 0x5bd1e995;
 const utf8 = new TextEncoder();
 
+/** A key's partition is the remainder of its hash. */
+export const keyHashes = {
+  java: (key: Uint8Array): number => murmur2(key) & 0x7fffffff,
+  librdkafka: (key: Uint8Array): number => crc32(key),
+  sarama: (key: Uint8Array): number => Math.abs(fnv1a(key)),
+};
+
+export type Partitioner = keyof typeof keyHashes;
+
 /** Returns the partition of `key` in a topic with `count` partitions. */
-export function partitionOfKey(key: Uint8Array | string, count: number): number {
-  return (murmur2(typeof key === "string" ? utf8.encode(key) : key) & 0x7fffffff) % count;
+export function partitionOfKey(key: Uint8Array | string, count: number, partitioner: Partitioner = "java"): number {
+  return keyHashes[partitioner](typeof key === "string" ? utf8.encode(key) : key) % count;
+}
+
+/** The 32-bit FNV-1a, with a sign. */
+function fnv1a(bytes: Uint8Array): number {
+  let hash = 0x811c9dc5 | 0;
+  for (let at = 0; at < bytes.length; at++) hash = Math.imul(hash ^ bytes[at], 0x01000193);
+  return hash;
 }
 
 /** The 32-bit MurmurHash2. */

@@ -130,11 +130,11 @@ export class RecordWriter {
           { name, topicId, partitionData: Array.from(keys, ([index, { bytes }]) => ({ index, records: bytes })) }
         )),
       });
-      return reply.partitionResponses.flatMap(({ index, errorCode, errorMessage, baseOffset }) => {
+      return reply.partitionResponses.flatMap(({ index, errorCode, errorMessage, recordErrors, baseOffset }) => {
         const key = keysOf(led, this.topic).get(index)!;
         if (errorCode === ErrorCode.NONE) stored(key, baseOffset);
         else if (TOO_LARGE.includes(errorCode) && recordsCount(key.bytes) > 1) this.#batchBytes = halfBytes;
-        else return [{ key, errorCode, errorMessage }];
+        else return [{ key, errorCode, errorMessage: recordErrors[0]?.batchIndexErrorMessage ?? errorMessage }];
         return [];
       });
     }, "Write");

@@ -7,7 +7,7 @@ const MAX_INTEGER_DIGITS = 20;
 const MAX_PRINTED_DIGITS = 100;
 
 /** Returns the number `digits` × 10^`exponent`, whose digits neither begin nor end with 0. Null for any other text. */
-function decimalOf(text: string): { sign: string; digits: string; exponent: number } | null {
+export function decimalOf(text: string): { sign: string; digits: string; exponent: number } | null {
   const [, sign, whole, fraction = "", exponent = 0] = DECIMAL.exec(text) ?? [];
   if (whole === undefined) return null;
   const all = whole + fraction;

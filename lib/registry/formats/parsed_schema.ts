@@ -21,8 +21,18 @@ export type TextForm = "plain" | "normalized" | "resolved" | "serialized" | "pad
 /** Distinguishes a serialized descriptor from the text of a Protobuf schema. */
 export const BASE64 = /^[A-Za-z\d+/]+=*$/;
 
-/** For comparisons, `typed` has numbers where `portable` has strings: for Avro's decimals and Protobuf's 64-bit integers. */
+/**
+ * For comparisons, `typed` has numbers where `portable` has strings: for decimals and Protobuf's 64-bit integers. Avro's
+ * dates and times are `{"$time": [LOGICAL_TYPE, NUMBER]}` there.
+ */
 export type JsonForm = "portable" | "typed";
+
+export interface EncodingChoice {
+  /** A Protobuf message other than the first. */
+  readonly message?: string | undefined;
+  /** Whether bytes and decimals have one character for each byte, as in the JSON of Avro's specification. */
+  readonly avroJson?: boolean | undefined;
+}
 
 /** A valid schema. Methods throw {@link SchemaError}. */
 export interface ParsedSchema {
@@ -40,8 +50,10 @@ export interface ParsedSchema {
   problemsReading(writer: this): readonly string[];
   /** Converts the bytes after a record's schema ID to JSON. */
   decode(data: Uint8Array, form?: JsonForm): string;
-  /** The reverse of {@link decode}. Refuses a value that it cannot keep exactly. `message` selects a Protobuf message other than the first. */
-  encode(json: string, message?: string): Uint8Array;
+  /** The reverse of {@link decode}. Refuses a value that it cannot keep exactly. */
+  encode(json: string, choice?: EncodingChoice): Uint8Array;
+  /** Returns the name of the Protobuf message that data has, unless that is the first. */
+  messageOf?(data: Uint8Array): string | undefined;
 }
 
 /** A schema is invalid, or data does not fit its schema. */

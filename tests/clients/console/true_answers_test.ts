@@ -15,7 +15,7 @@ async function downloads(tab, broker) {
   await broker.write("many", [...orders(0, 4554), large, large, large]);
   await tab.go("Topics", "many");
   await tab.submit({ Filter: "gouda" });
-  await tab.sees(/^\s*50 messages, [\d,]+ searched$/, "[role=status]");
+  await tab.sees(/^\s*50 messages, [\d,]+ searched\. The search is paused, and there may be more\.$/, "[role=status]");
   const lines = (await tab.download(tab.button("Download"))).trim().split("\n").map((line) => JSON.parse(line));
   assert.equal(new Set(lines.map(({ partition, offset }) => `${partition}/${offset}`)).size, 1521);
   assert.equal(lines.filter(({ value }) => value === large.value).length, 3);

@@ -10,7 +10,7 @@ const NOON = Date.parse("2027-01-05T12:00Z");
 async function withSchema(type, text, json, change = (bytes) => bytes) {
   const schema = await parseSchema({ type, text, imports: [] });
   const bytes = change(schema.encode(json));
-  return new Content(bytes, { type, json: schema.decode(bytes), typedJson: () => schema.decode(bytes, "typed") });
+  return new Content(bytes, { id: 1, data: bytes, known: { schema }, json: schema.decode(bytes) });
 }
 
 const recordOf = (parts) => ({
@@ -91,4 +91,53 @@ Deno.test("An expression that would silently mean something else is refused", ()
   ) {
     assert.ok(matches(expression, {}), expression);
   }
+});
+
+Deno.test("A filter compares decimals with all their digits", async () => {
+  const type = JSON.stringify({ type: "bytes", logicalType: "decimal", precision: 38, scale: 18 });
+  const value = await withSchema("AVRO", type, '"1.000000000000000027"');
+  const plain = new Content(Buffer.from('{"n":-1.000000000000000027,"text":"1.000000000000000027"}'));
+  for (
+    const expression of ["value > 1", "value != 1", "value < 1.000000000000000028", "value == 1.0000000000000000270"]
+  ) {
+    assert.ok(matches(expression, { value }), expression);
+  }
+  assert.ok(matches("value.n < -1 && value.n == -1.000000000000000027 && value.text > 1", { value: plain }));
+  const text =
+    `syntax = "proto3"; import "confluent/type/decimal.proto"; message Bill { confluent.type.Decimal net = 1; }`;
+  const bill = await withSchema("PROTOBUF", text, '{"net":{"value":"MDk=","scale":2}}');
+  assert.ok(matches("value.net == 123.45", { value: bill }));
+});
+
+Deno.test("A filter compares times by their type", async () => {
+  const types = { at: "timestamp-micros", wall: "local-timestamp-millis", day: "date", clock: "time-millis" };
+  const fields = Object.entries(types).map(([name, logicalType]) => (
+    { name, type: { type: name === "day" || name === "clock" ? "int" : "long", logicalType } }
+  ));
+  const json = '{"at":"2027-01-05T11:00:00.000001Z","wall":"2027-01-05T11:00","day":"2027-01-05","clock":60000}';
+  const value = await withSchema("AVRO", JSON.stringify({ type: "record", name: "Times", fields }), json);
+  for (
+    const expression of [
+      'value.at > "2027-01-05 6:00" && value.at == "2027-01-05 6:00:00.000001" && value.at > "2h ago"',
+      "value.at < timestamp && value.at == 1799146800000001",
+      'value.wall == "2027-01-05 11:00" && value.day == "2027-01-05" && value.day < value.wall',
+      'value.clock == "0:01" && value.clock == 60000',
+    ]
+  ) {
+    assert.ok(matches(expression, { value }, "America/New_York"), expression);
+  }
+  assert.throws(() => matches('value.day == "today"', { value }), /compared with a time; write one without a zone/);
+  const text =
+    'syntax = "proto3"; import "google/protobuf/timestamp.proto"; message E { google.protobuf.Timestamp at = 1; }';
+  const event = await withSchema("PROTOBUF", text, '{"at":"2027-01-05T11:00:00Z"}');
+  assert.ok(matches('value.at < "2027-01-05 6:01" && value.at != "never"', { value: event }, "America/New_York"));
+});
+
+Deno.test("A filter reads JSON with NaN, and reports JSON that it cannot read", () => {
+  const value = new Content(Buffer.from('{"station": "NaN north", "wind": NaN, "low": -Infinity}'));
+  assert.ok(matches('value.station == "NaN north" && value.low < -1e300 && !(value.wind >= 0)', { value }));
+  assert.equal(value.problem, undefined);
+  const cut = new Content(Buffer.from('{"station": "north", "wi'));
+  assert.ok(!matches('value.station == "north"', { value: cut }));
+  assert.match(cut.problem, /not valid JSON/);
 });

@@ -8,7 +8,7 @@ import type { Topic } from "../../../lib/cluster/topics/topic_registry.ts";
 import { buildBatch } from "../../../lib/protocol/records/record.ts";
 import { MAX_IMPORTS } from "../../../lib/registry/api.ts";
 import { AvroSchema } from "../../../lib/registry/formats/avro/avro_schema.ts";
-import { withSchemaId } from "../../../lib/registry/schema_ids.ts";
+import { schemaIdBytes } from "../../../lib/registry/schema_ids.ts";
 import { Machine, registryTest } from "../../support/schemas/machine.ts";
 import { record, Rest, submitted, uses } from "../../support/schemas/rest.ts";
 import { SeededRandom } from "../../support/simulation/seeded_random.ts";
@@ -433,7 +433,7 @@ Deno.test("Schema validation caches an accepted schema ID for 30 s, also on an i
     "confluent.schema.validation.context.name": "default",
   };
   for (const [name, idleMs, isAccepted] of [["a", 30_000, true], ["b", 30_001, false]] as const) {
-    const value = withSchemaId(await rest.register(`${name}-value`, '"null"'), new Uint8Array());
+    const value = schemaIdBytes(await rest.register(`${name}-value`, '"null"'));
     const refusal = () =>
       machine.broker.schemas.refusalOf({ name, settings } as Topic, buildBatch({ records: [{ value }] }));
     assert.equal(await refusal(), null);

@@ -110,7 +110,7 @@ registryTest("A schema ID gives nested Protobuf messages the same indexes in Jav
     const data = Uint8Array.of(4, 0, 2 * position, 10, 1, 55);
     for (const served of [schema, (await rest.ok(`GET /schemas/ids/${id}?format=serialized`)).schema]) {
       assert.equal((await protobuf(served)).decode(data), '{"reason":"7"}');
-      assert.deepEqual((await protobuf(served)).encode('{"reason":"7"}', "Cancelled"), data);
+      assert.deepEqual((await protobuf(served)).encode('{"reason":"7"}', { message: "Cancelled" }), data);
     }
   }
   await rest.is("GET /subjects/s/versions", [1, 2]);

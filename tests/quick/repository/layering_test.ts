@@ -115,6 +115,7 @@ const packages: Record<string, readonly string[]> = {
   "node:async_hooks": ["lib/base"],
   "node:buffer": ["lib", "cli"],
   "node:crypto": [
+    "lib/admin/schemas",
     "lib/registry",
     "lib/network",
     "lib/backup",
@@ -137,7 +138,7 @@ const packages: Record<string, readonly string[]> = {
   "node:url": ["lib", "cli"],
   "node:v8": ["lib/base"],
   "node:vm": ["lib/registry"],
-  "node:zlib": ["lib/backup", "lib/volume/disk", "lib/protocol/records"],
+  "node:zlib": ["lib/backup", "lib/volume/disk", "lib/protocol/records", "lib/network/client"],
 };
 
 /** Packages of deno.json that only tests import; they are not in the executable. */

@@ -52,7 +52,7 @@ Deno.test("produce writes nothing of a file with a fault, and names its line", a
 
 Deno.test("produce --json takes headers as pairs, and consume refuses a time in place of an offset", async () => {
   await using wire = await WireBroker.start();
-  await start(wire, "produce t --json", '{"value":"v","headers":[["a","1"],["b",null]],"note":1}').output();
+  await start(wire, "produce t --json", '{"value":"v","headers":[["a","1"],["b",null]]}').output();
   assert.equal(await start(wire, "consume t -f %h").output(), "a=1,b");
   for (const time of ["1769860800", "1769860800000"]) {
     assert.match((await start(wire, `consume t --from ${time}`).ended).err, /for the time, write @1769860800000\n/);

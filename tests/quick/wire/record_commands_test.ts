@@ -114,7 +114,7 @@ Deno.test("kaas produce and kaas consume exit with 1 on a failure and 2 on a usa
   await says("produce short", lines + lines);
   assert.equal(await says("consume short"), lines + lines);
   await fails(1, /input, line 2: does not match.*\(1 record ack/, "produce small -f %k:%v", "a:b\nc\nd:e\n");
-  await fails(1, /line 1: "value" must be/, "produce small --json", '{"name":1}');
+  await fails(1, /line 1: "value" must be/, "produce small --json", '{"key":"k"}');
   await fails(1, /line 1: not UTF-8/, "produce small --json", '{"value":"', Uint8Array.of(0xe9), '"}');
   await fails(1, /has no partition 7/, "produce small -p 7", "a");
   await fails(1, /cannot read missing/, "produce small missing");
@@ -132,7 +132,7 @@ Deno.test("kaas consume -g commits only what it printed, and shares partitions w
   const { says, start } = commandsOf(wire);
   await wire.createTopic("t", {}, 2);
   await says("produce t -p 1", "a\nb\nc\n");
-  const closed = { ...processStreams, write: () => Promise.resolve(false) };
+  const closed = { ...processStreams, outIsPipe: () => false, write: () => Promise.resolve(false) };
   const context = { streams: closed, nextStopSignal: () => new Promise<string>(() => {}) };
   assert.equal((await run(["consume", "t", "-g", "g", "--bootstrap", `127.0.0.1:${wire.port}`], context)).code, 0);
   assert.equal(await says("consume t -g g -n 2"), "a\nb\n");
@@ -160,7 +160,7 @@ Deno.test("kaas consume -g stays in its group while its output is blocked, and s
   const { says } = commandsOf(wire);
   const consume = (flags: string[], write: () => Promise<boolean>, signal: Promise<string>) =>
     run(["consume", "t", "-g", "g", ...flags, "--bootstrap", `127.0.0.1:${wire.port}`], {
-      streams: { ...processStreams, write },
+      streams: { ...processStreams, outIsPipe: () => false, write },
       nextStopSignal: () => signal,
     });
   await says("produce t", "a\n");
@@ -247,4 +247,29 @@ Deno.test("kaas produce creates no topic for a file that it refuses", async () =
   assert.match(err, /line 2/);
   assert.equal(code, 1);
   await commandsOf(wire).fails(1, /there is no topic new/, "consume new");
+});
+
+Deno.test("kaas consume --wait ends at its deadline, or with the record that it waits for", async () => {
+  await using wire = await WireBroker.start();
+  const { start, says, fails } = commandsOf(wire);
+  await wire.createTopic("replies");
+  for (const flags of ["", " -g g", " --share-group q"]) {
+    await fails(1, /no records/, `consume replies -n 1 --wait 300ms --fail-if-empty${flags}`);
+  }
+  await fails(2, /give --wait/, "consume replies --follow -n 1 --fail-if-empty");
+  const waiting = start("consume replies -n 1 --wait 1h --fail-if-empty");
+  await says("produce replies", "pong");
+  assert.equal(await waiting.output(), "pong\n");
+});
+
+Deno.test("kaas consume commits into a pipe only if it is told how much the reader takes", async () => {
+  await using wire = await WireBroker.start();
+  const { says } = commandsOf(wire);
+  await says("produce t", "a\nb\n");
+  const streams = { ...processStreams, outIsPipe: () => true, write: () => Promise.resolve(true) };
+  const piped = async (flags: string) =>
+    (await run(`consume t ${flags} -b 127.0.0.1:${wire.port}`.split(" "), { streams })).code;
+  assert.deepEqual([await piped("-g g"), await piped("--share-group q"), await piped("-g g -n 1")], [2, 2, 0]);
+  assert.equal(await says("consume t -g g"), "b\n");
+  assert.equal(await piped("-g g --until end"), 0);
 });

@@ -7,7 +7,7 @@ import { silentLogger } from "../../../lib/base/observability/logger.ts";
 import { BrokerConfig } from "../../../lib/config/broker_config.ts";
 import { Compression } from "../../../lib/protocol/records/batch.ts";
 import { buildBatch, type RecordInput } from "../../../lib/protocol/records/record.ts";
-import { MAX_SCHEMAS_PER_BATCH, withSchemaId } from "../../../lib/registry/schema_ids.ts";
+import { MAX_SCHEMAS_PER_BATCH, schemaIdBytes } from "../../../lib/registry/schema_ids.ts";
 import { WireBroker } from "../../support/brokers/wire_broker.ts";
 import { startCommand } from "../../support/clients/record_commands.ts";
 import { record, Rest, submitted, uses } from "../../support/schemas/rest.ts";
@@ -219,7 +219,7 @@ Deno.test("kaas consume decodes with the referenced version, even if its subject
 Deno.test("A topic with schema validation takes only records that name a schema of its subject", async () => {
   await using wire = await WireBroker.start();
   const rest = Rest.of(wire.broker);
-  const named = (id: number) => withSchemaId(id, new Uint8Array());
+  const named = (id: number) => schemaIdBytes(id);
   const produce = async (topic: string, records: RecordInput[], refusal?: RegExp) => {
     await wire.opened(topic);
     const reply = await wire.produce(topic, buildBatch({ records, compression: Compression.gzip }));

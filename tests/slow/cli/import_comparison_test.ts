@@ -329,6 +329,21 @@ importTest(
   },
 );
 
+importTest("A sample is refused if its records have an ID that is another schema in kaas", {}, async (world) => {
+  const { source, target, ends } = world;
+  for (const [broker, type] of [[source, "int"], [target, "long"]] as const) {
+    using client = clientAt(broker.port);
+    await RegistryClient.of(client).call("POST", `/subjects/${type}-value/versions`, { schema: `"${type}"` });
+  }
+  for (const [name, value] of [["payments", Uint8Array.of(0, 0, 0, 0, 1, 2)], ["plain", "text"]] as const) {
+    await source.createTopic(name);
+    await source.append(name, { records: [{ value }] });
+  }
+  await assertImportFails(/payments have schema 1, which is another schema/, ends, "--topics payments --sample");
+  await imported(ends, "--topics plain --sample");
+  await imported(ends, "--topics payments --sample --force");
+});
+
 importTest(
   "An import of named topics only warns of unauthorized groups, and still reports active producers",
   { source: secured },

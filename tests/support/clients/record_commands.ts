@@ -22,6 +22,7 @@ export function startCommand(bootstrap: string, command: string, input: Chunks =
         ...path === "-" && { chunks: chunks() },
         isTerminal: false,
       }),
+      outIsPipe: () => false,
       write(bytes) {
         out += new TextDecoder().decode(bytes);
         return Promise.resolve(true);

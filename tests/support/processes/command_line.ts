@@ -23,6 +23,7 @@ export async function run(args: readonly string[], context: Partial<CommandConte
     },
     streams: {
       ...processStreams,
+      outIsPipe: () => false,
       write(bytes) {
         out += new TextDecoder().decode(bytes);
         return Promise.resolve(true);

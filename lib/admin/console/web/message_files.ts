@@ -1,29 +1,22 @@
 /** Saves all matches of a search, oldest first, or nothing. */
 
 import type { Message, OffsetRange, Payload, Search } from "../api.ts";
-import { csvLine, save, saveCsv } from "./download.ts";
-import { whole } from "./parts/message.tsx";
+import { CsvFile, save } from "./download.ts";
 import { query } from "./server.ts";
+import { counted } from "./words.ts";
 
 /** The browser holds the whole file in memory. */
 const MAX_LENGTH = 256 << 20;
 const STEP_MESSAGES = 5000;
 
-/** Binary data is `{ base64 }`. */
-function jsonLine(topic: string, { partition, offset, timestamp, key, value, headers }: Message): string {
-  const plain = (one: Payload | null) => one && (one.format === "binary" ? { base64: one.base64 } : one.text);
-  const content = { key: plain(key), value: plain(value), headers: headers.map(([name, one]) => [name, plain(one)]) };
-  return `${JSON.stringify({ topic, partition, offset, timestamp, ...content })}\n`;
-}
-
 const CSV_TITLES = ["Partition", "Offset", "Time", "Key", "Value", "Headers", "Key format", "Value format"];
 
-function csvRow({ partition, offset, timestamp, key, value, headers }: Message): string {
+function csvRow({ partition, offset, timestamp, key, value, headers }: Message) {
   const plain = (one: Payload | null) => one?.format === "binary" ? one.base64 : one?.text;
   const formatOf = (one: Payload | null) => one?.format === "binary" ? "base64" : one?.format;
   const pairs = headers.map(([name, one]) => [name, one?.format === "binary" ? { base64: one.base64 } : one?.text]);
   const content = [plain(key), plain(value), JSON.stringify(pairs), formatOf(key), formatOf(value)];
-  return csvLine([partition, offset, new Date(timestamp).toJSON(), ...content]);
+  return [partition, offset, new Date(timestamp).toJSON(), ...content];
 }
 
 export interface Download {
@@ -34,28 +27,39 @@ export interface Download {
   onProgress(messages: number): void;
 }
 
-/** @throws {Error} */
-export async function saveMessages({ search, scope, format, signal, onProgress }: Download): Promise<void> {
+/** Returns sentences about what the file lacks or has changed. @throws {Error} */
+export async function saveMessages({ search, scope, format, signal, onProgress }: Download): Promise<string[]> {
   const { topic } = search;
   const lines: string[] = [];
-  let length = 0;
+  const csv = new CsvFile();
+  let length = csv.add(CSV_TITLES);
+  let saved = 0;
+  let undecoded = 0;
+  let problem: string | undefined;
   for (let rest = scope; rest.length > 0;) {
     const step = await query("search", { ...search, rest, limit: STEP_MESSAGES, isDownload: true }, signal);
     for (const listed of step.messages) {
-      signal.throwIfAborted();
-      const message = await whole(topic, listed);
-      const line = format === "CSV" ? csvRow(message) : jsonLine(topic, message);
-      lines.push(line);
-      length += line.length;
+      const { partition, offset } = listed;
+      const message = listed.line === undefined
+        ? await query("message", { topic, partition, offset, isDownload: true }, signal)
+        : listed;
+      if (format === "JSON") lines.push(message.line!);
+      length += format === "JSON" ? message.line!.length : csv.add(csvRow(message));
       if (length > MAX_LENGTH) {
         throw new Error(
           "The matches are larger than 256 MiB, so nothing was saved. Narrow the search, or use kaas consume.",
         );
       }
     }
-    onProgress(lines.length);
+    undecoded += step.undecoded;
+    problem ??= step.problem;
+    onProgress(saved += step.messages.length);
     rest = step.rest;
   }
-  if (format === "CSV") saveCsv(topic, [csvLine(CSV_TITLES), ...lines]);
-  else save(`${topic}.jsonl`, lines);
+  const notes = undecoded > 0 && search.filter !== ""
+    ? [`The file may lack matches, since ${counted(undecoded, "message")} could only be searched as bytes: ${problem}`]
+    : [];
+  if (format === "JSON") save(`${topic}.jsonl`, lines);
+  const changes = format === "CSV" ? csv.save(topic) : "";
+  return changes === "" ? notes : [...notes, `${changes} Download has the exact bytes.`];
 }

@@ -28,6 +28,7 @@ function added(found: Found, step: SearchStep, messages: Message[]): Found {
   return {
     ...found,
     topicId: step.topicId,
+    nowMs: step.nowMs,
     messages,
     matches: found.matches + step.messages.length,
     searched: found.searched + step.searched,
@@ -42,8 +43,12 @@ async function* findMore(search: Search, found: Found, signal: AbortSignal): Asy
   const wanted = found.matches + PAGE;
   const endMs = performance.now() + PAUSE_MS;
   while (found.rest?.length !== 0 && found.matches < wanted && performance.now() < endMs) {
-    const { topicId } = found;
-    const step = await query("search", { ...search, topicId, rest: found.rest, limit: wanted - found.matches }, signal);
+    const { topicId, nowMs, rest: left } = found;
+    const step = await query(
+      "search",
+      { ...search, topicId, nowMs, rest: left, limit: wanted - found.matches },
+      signal,
+    );
     const { rest, scope = found.scope } = step;
     yield found = { ...added(found, step, [...found.messages, ...step.messages]), rest, scope };
   }
@@ -52,9 +57,9 @@ async function* findMore(search: Search, found: Found, signal: AbortSignal): Asy
 /** Once it has begun, it outlasts a failure, and continues where it was. */
 async function* follow(search: Search, found: Found, signal: AbortSignal): AsyncGenerator<Found> {
   while (!signal.aborted) {
-    const { scope: after, topicId } = found;
+    const { scope: after, topicId, nowMs } = found;
     try {
-      const step = await query("search", { ...search, topicId, after, limit: LIVE_ROWS }, signal);
+      const step = await query("search", { ...search, topicId, nowMs, after, limit: LIVE_ROWS }, signal);
       const starts = new Map(after?.map(({ partition, start }) => [partition, start]));
       yield found = {
         ...added(found, step, [...step.messages, ...found.messages].slice(0, LIVE_ROWS)),

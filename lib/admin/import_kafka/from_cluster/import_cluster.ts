@@ -44,8 +44,6 @@ import { unselectedTopics } from "./unselected_topics.ts";
 export interface ClusterImportOptions extends PlanOptions, TargetOptions {
   /** Bytes per second; Infinity for no limit. */
   readonly rateLimit: number;
-  /** Whether risks are only warnings; see `findings.ts`. */
-  readonly isForced: boolean;
   readonly signal: AbortSignal;
   /** Tells the user something at once. */
   note(text: string): void;

@@ -28,6 +28,8 @@ export interface PlanOptions extends StateOptions, AccessChoice {
   readonly source: Source;
   /** The time from which records are copied, in ms since 1970; null for all records. */
   readonly sinceMs: number | null;
+  /** Whether risks are only warnings; see `findings.ts`. */
+  readonly isForced: boolean;
 }
 
 export interface PlannedTopic {

@@ -1,7 +1,9 @@
 /**
  * The rule for schemas: kaas gives none of the source's IDs to a new schema. Differences are warnings, since clients may
- * keep their registry. The source's schemas are read from the topic in which Confluent's registry and its replacements
- * keep them, whether or not that topic is selected.
+ * keep their registry. But a sample is read with kaas's registry, so it is refused if its records would be misread.
+ *
+ * The source's schemas are read from the topic in which Confluent's registry and its replacements keep them, whether or
+ * not that topic is selected, or from the registry of a source that is kaas.
  */
 
 import * as z from "zod";
@@ -12,12 +14,17 @@ import { MemoryPool } from "../../../base/memory_budget.ts";
 import { readGeneration, skippedSchemaIds } from "../../../cluster/membership/generation_file.ts";
 import { SCHEMA_SHARDS } from "../../../cluster/membership/shard_layout.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
+import { UnsupportedApi } from "../../../network/client/connection.ts";
+import { RecordReader } from "../../../network/client/record_reader.ts";
 import { partitionKey } from "../../../partition_state.ts";
+import { RegistryError } from "../../../registry/api.ts";
+import { RECORD_PARTS } from "../../../registry/schema_ids.ts";
 import { SchemaStore, versionKey } from "../../../registry/store.ts";
 import { splitSubject } from "../../../registry/subjects.ts";
 import type { Journal } from "../../../storage/journal/journal.ts";
 import type { StateOptions } from "../../../volume/state/state_file.ts";
 import { RegistryClient, restPath } from "../../schemas/client.ts";
+import { namedSchemaOf } from "../../schemas/record_decoder.ts";
 import { openUnservedJournal } from "../unserved_journal.ts";
 import { type Finding, findings } from "./findings.ts";
 import { committedRecords } from "./source.ts";
@@ -39,7 +46,8 @@ export interface SchemaComparison {
   readonly findings: readonly Finding[];
 }
 
-export async function compareSchemas({ options, plan: { sizes } }: Sides): Promise<SchemaComparison> {
+export async function compareSchemas(sides: Sides): Promise<SchemaComparison> {
+  const { options, plan: { sizes } } = sides;
   const { source: { client }, disk, dataFolder } = options;
   const only = (finding: Finding) => ({ unreserved: new Map(), findings: [finding] });
   const [{ errorCode }] = (await client.metadata([TOPIC])).topics;
@@ -47,19 +55,19 @@ export async function compareSchemas({ options, plan: { sizes } }: Sides): Promi
   const isAbsent = errorCode === ErrorCode.TOPIC_AUTHORIZATION_FAILED
     ? sizes !== null && !sizes.has(partitionKey(PARTITION))
     : errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
-  if (isAbsent) {
-    const text = `Not compared: schemas, since the source shows no topic ${TOPIC}. "kaas schemas import" copies them.`;
-    return only({ kind: "note", text });
-  }
   let theirs;
   try {
-    theirs = await readSchemas(client);
+    theirs = isAbsent ? await askRegistry(client) : await readSchemas(client);
   } catch (error) {
     if (!(error instanceof KafkaError) || error.code !== ErrorCode.TOPIC_AUTHORIZATION_FAILED) throw error;
     return only({
       kind: "hidden",
       text: `comparing the schemas needs the right Read on ${TOPIC}; if there are any, ${ADVICE}`,
     });
+  }
+  if (theirs === null) {
+    const text = `Not compared: schemas, since the source shows no topic ${TOPIC}. "kaas schemas import" copies them.`;
+    return only({ kind: "note", text });
   }
   const store = await loadStore(options, await readJournal(disk, `${dataFolder}/${SCHEMA_SHARDS}/0`));
   const unreserved = new Map([...theirs.highestIds].filter(([context, id]) => store.nextId(context) <= id));
@@ -70,10 +78,11 @@ export async function compareSchemas({ options, plan: { sizes } }: Sides): Promi
     texts.push(`kaas lacks ${counted(lacking.length, "schema")} of the source, such as ID ${id} of ${subject}`);
   }
   // Reserving comes too late for an ID that kaas has already given out.
-  const taken = lacking.find(({ id, subject, schema }) => {
+  const allTaken = lacking.filter(({ id, subject, schema }) => {
     const own = store.schemaAt(splitSubject(subject).context, id);
     return own?.versions.some(({ isImported }) => !isImported) && store.contentOf(own).schema !== schema;
   });
+  const [taken] = allTaken;
   if (taken) {
     texts.push(`ID ${taken.id} of ${taken.subject} is another schema in kaas, so records may be decoded wrongly`);
   }
@@ -83,7 +92,41 @@ export async function compareSchemas({ options, plan: { sizes } }: Sides): Promi
     );
   }
   const warnings = texts.map((text) => `${text}; unless the clients keep their registry, ${ADVICE}`);
-  return { unreserved, findings: findings("warning", warnings) };
+  const misread = options.isSample && !options.isForced && taken ? await firstUse(sides, allTaken) : [];
+  return { unreserved, findings: [...findings("obstacle", misread), ...findings("warning", warnings)] };
+}
+
+/** Says where the records to copy first name one of these schemas, if they do. */
+async function firstUse({ options: { source, sinceMs }, plan }: Sides, schemas: readonly SourceSchema[]) {
+  const ids = new Set<unknown>(schemas.map(({ id }) => id));
+  const leaders = source.client.leaders();
+  for (const { topic } of plan.topics) {
+    const reader = new RecordReader(leaders, "read_committed");
+    await reader.assign(await leaders.partitionsOf(topic), sinceMs === null ? "start" : { timeMs: sinceMs }, "end");
+    while (!reader.isDone) {
+      for (const record of await reader.poll()) {
+        const id = RECORD_PARTS.map((part) => namedSchemaOf(record, part)?.id).find((one) => ids.has(one));
+        if (id === undefined) continue;
+        return [
+          `records of ${topic} have schema ${id}, which is another schema in kaas; import the sample into a new data ` +
+          "folder, or give --force if its readers use the source's registry",
+        ];
+      }
+    }
+  }
+  return [];
+}
+
+/** Returns the schemas of a source that is kaas. Null if it has none, or does not tell. */
+async function askRegistry(client: ClusterClient) {
+  const versions: SourceSchema[] = await Array.fromAsync(RegistryClient.of(client).allVersions()).catch((error) =>
+    error instanceof UnsupportedApi || error instanceof RegistryError ? [] : Promise.reject(error)
+  );
+  const highestIds = new Map<string, number>();
+  for (const { subject, id } of versions.toSorted((a, b) => a.id - b.id)) {
+    highestIds.set(splitSubject(subject).context, id);
+  }
+  return versions.length === 0 ? null : { versions, highestIds, unreadable: 0 };
 }
 
 /**

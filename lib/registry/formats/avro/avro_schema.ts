@@ -1,7 +1,14 @@
 import { problemTexts } from "../comparison.ts";
 import { canonicalJson, parseData } from "../json_text.ts";
-import { type JsonForm, type ParsedSchema, SchemaError, type SchemaSource, type TextForm } from "../parsed_schema.ts";
-import { bytesText, decodeAvro, scaleOf } from "./decoder.ts";
+import {
+  type EncodingChoice,
+  type JsonForm,
+  type ParsedSchema,
+  SchemaError,
+  type SchemaSource,
+  type TextForm,
+} from "../parsed_schema.ts";
+import { bytesJson, decodeAvro } from "./decoder.ts";
 import { AvroEncoder } from "./encoder.ts";
 import { printAvro } from "./printer.ts";
 import { resolutionProblems } from "./resolution.ts";
@@ -34,7 +41,7 @@ export class AvroSchema implements ParsedSchema {
 
   checkAsNew(): void {
     if (this.#parser.nameProblem) throw new SchemaError(this.#parser.nameProblem);
-    const encoder = new AvroEncoder(true);
+    const encoder = new AvroEncoder("checks");
     for (const [fullName, record] of this.#parser.named) {
       if (record.kind !== "record" || this.#imported.has(fullName)) continue;
       for (const { name, type, json: { default: value } } of record.fields) {
@@ -50,14 +57,12 @@ export class AvroSchema implements ParsedSchema {
   }
 
   decode(data: Uint8Array, form?: JsonForm): string {
-    return this.#root.kind === "bytes"
-      ? `"${bytesText(data, scaleOf(this.#root))}"`
-      : decodeAvro(this.#root, data, form);
+    return this.#root.kind === "bytes" ? bytesJson(data, this.#root, form) : decodeAvro(this.#root, data, form);
   }
 
-  encode(json: string): Uint8Array {
+  encode(json: string, { avroJson }: EncodingChoice = {}): Uint8Array {
     const datum = { value: parseData(json), isDefault: false, path: nameOf(this.#root) };
-    const bytes = new AvroEncoder().encode(this.#root, datum);
+    const bytes = new AvroEncoder(avroJson ? "avroJson" : "portable").encode(this.#root, datum);
     // The last byte of a length is the first below 0x80.
     return this.#root.kind === "bytes" ? bytes.subarray(bytes.findIndex((byte) => byte < 0x80) + 1) : bytes;
   }

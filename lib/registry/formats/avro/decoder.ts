@@ -10,6 +10,7 @@ import { type AvroType, nameOf } from "./types.ts";
 
 const MAX_DECIMAL_BYTES = 32;
 const MAX_SCALE = 76;
+const TIME_TYPE = /^(date|(time|timestamp|local-timestamp)-(millis|micros|nanos))$/;
 /** A name from the schema counts as one item for this many characters, since each record repeats the name. */
 const CHARACTERS_PER_ITEM = 32;
 /** The kinds that look alike in JSON. The other three are null, boolean and array. */
@@ -65,7 +66,10 @@ class AvroDecoder extends VarintReader {
         return out.addText(this.bytes[this.#take(1)] === 0 ? "false" : "true");
       case "int":
       case "long":
-        return out.addText(`${this.#long()}`);
+        if (this.form === "portable" || !TIME_TYPE.test(`${type.json.logicalType}`)) {
+          return out.addText(`${this.#long()}`);
+        }
+        return out.addText(`{"$time":["${type.json.logicalType}",${this.#long()}]}`);
       case "float":
       case "double": {
         const size = type.kind === "float" ? 4 : 8;
@@ -81,9 +85,7 @@ class AvroDecoder extends VarintReader {
           this.#take(type.kind === "fixed" ? type.size : Number(this.#long())),
           this.at,
         );
-        const text = bytesText(content, scaleOf(type));
-        const isNumber = this.form === "typed" && scaleOf(type) !== null && content.length <= MAX_DECIMAL_BYTES;
-        return out.addText(isNumber ? text : `"${text}"`);
+        return out.addText(bytesJson(content, type, this.form));
       }
       case "enum":
         return this.#name(namesOf(type)[this.#choice(type.symbols)]);
@@ -180,9 +182,11 @@ function namesOf(type: AvroType & { kind: "record" | "enum" | "union" }): readon
 }
 
 /** Returns a decimal as its digits, and other bytes in base64. */
-export function bytesText(bytes: Uint8Array, scale: number | null): string {
-  if (scale === null || bytes.length > MAX_DECIMAL_BYTES) return bytes.toBase64();
+export function bytesJson(bytes: Uint8Array, type: AvroType, form?: JsonForm): string {
+  const scale = scaleOf(type);
+  if (scale === null || bytes.length > MAX_DECIMAL_BYTES) return `"${bytes.toBase64()}"`;
   const units = BigInt.asIntN(8 * bytes.length, BigInt(`0x0${bytes.toHex()}`));
   const digits = `${units}`.replace(/\d+/, (all) => all.padStart(scale + 1, "0"));
-  return scale === 0 ? digits : `${digits.slice(0, -scale)}.${digits.slice(-scale)}`;
+  const text = scale === 0 ? digits : `${digits.slice(0, -scale)}.${digits.slice(-scale)}`;
+  return form === "typed" ? text : `"${text}"`;
 }

@@ -1,4 +1,9 @@
-/** JSON to Avro's binary encoding: the reverse of `decoder.ts`. A union's value may always name its branch. */
+/**
+ * JSON to Avro's binary encoding: the reverse of `decoder.ts`. A union's value may always name its branch.
+ *
+ * The JSON of Avro's specification has one character for each byte, and such text may also be base64 or a number. That
+ * form names all branches, so a value that names one needlessly, and has bytes as text, is refused unless the form is given.
+ */
 
 import { Buffer } from "node:buffer";
 import type { Int64 } from "../../../base/int64.ts";
@@ -34,13 +39,24 @@ type Mismatch = () => string;
 export class AvroEncoder {
   readonly #spend = workLimit("items");
 
-  /** @param checksOnly whether the bytes are not needed. As in Java, any text then passes as bytes or a symbol. */
-  constructor(private readonly checksOnly = false) {}
+  #namesBranch = false;
+  #bytesText: string | undefined;
+
+  /** @param form `checks` if the bytes are not needed. As in Java, any text then passes as bytes or a symbol. */
+  constructor(private readonly form: "portable" | "avroJson" | "checks") {}
 
   /** @throws {SchemaError} that names the field which does not fit */
   encode(type: AvroType, { value, path, isDefault }: Datum): Uint8Array {
     try {
       const mismatch = this.#write(type, value, isDefault);
+      if (this.form === "portable" && this.#namesBranch && this.#bytesText !== undefined) {
+        throw new SchemaError(
+          `${path}: ${
+            excerpt(this.#bytesText)
+          } is ambiguous. If this is Avro's own JSON, with one character for each ` +
+            "byte, give --avro-json; otherwise leave out the names of the unions' branches",
+        );
+      }
       if (mismatch) throw new SchemaError(path + mismatch());
       return out.take();
     } finally {
@@ -62,10 +78,14 @@ export class AvroEncoder {
       }
       return void addLong(0);
     }
-    if (this.checksOnly && typeof value === "string" && ["bytes", "fixed", "enum"].includes(type.kind)) return;
-    if (!addScalar(type, value, isDefault)) return unexpected(type, value, isDefault);
-    // Java does not hold defaults to these rules.
-    const flaw = isDefault ? null : flawOf(type, value);
+    const isBytesText = (type.kind === "bytes" || type.kind === "fixed") && typeof value === "string";
+    if (this.form === "checks" && (isBytesText || (type.kind === "enum" && typeof value === "string"))) return;
+    if (isBytesText && !isDefault && value !== "") this.#bytesText ??= value;
+    // Such bytes are spelled as in a default. Java does not hold defaults to the rules of `flawOf`.
+    const isLiteral = isDefault || (isBytesText && this.form === "avroJson");
+    if (isLiteral && !isDefault && /[^\0-\xff]/.test(`${value}`)) return () => `: ${excerpt(value)} is not bytes`;
+    if (!addScalar(type, value, isLiteral)) return unexpected(type, value, isDefault);
+    const flaw = isLiteral ? null : flawOf(type, value);
     return flaw ? () => `: ${excerpt(value)} ${flaw}` : undefined;
   }
 
@@ -90,6 +110,7 @@ export class AvroEncoder {
     for (const { index, value } of candidatesOf(branches, given, isDefault)) {
       addLong(index);
       const mismatch = this.#write(branches[index], value, isDefault);
+      if (value !== given && !isAmbiguous(branches)) this.#namesBranch = true;
       if (!mismatch) return;
       if (branches[index].kind !== "null") closest ??= mismatch;
       out.length = start;

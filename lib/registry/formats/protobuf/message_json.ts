@@ -12,6 +12,7 @@ import {
 import { reflect, type ReflectMessage } from "@bufbuild/protobuf/reflect";
 import { type Any, AnySchema, EmptySchema, isWrapperDesc } from "@bufbuild/protobuf/wkt";
 import { exactJson } from "../../../base/int64.ts";
+import { parseJson } from "../json_text.ts";
 import { shortestFloat } from "../numbers.ts";
 import type { JsonForm } from "../parsed_schema.ts";
 
@@ -21,12 +22,22 @@ type JsonObject = Record<string, unknown>;
 const SPECIAL = /^google\.protobuf\.(Timestamp|Duration|FieldMask|Struct|Value|ListValue)$/;
 const LONGS = [ScalarType.INT64, ScalarType.UINT64, ScalarType.SINT64, ScalarType.FIXED64, ScalarType.SFIXED64];
 
+const MAX_DECIMAL_BYTES = 32;
+
+/** Returns Confluent's decimal as a number with all its digits. */
+function decimalOf(message: Message): unknown {
+  const { value, scale } = message as Message & { value?: unknown; scale?: unknown };
+  if (!(value instanceof Uint8Array) || value.length > MAX_DECIMAL_BYTES || !Number.isInteger(scale)) return null;
+  return parseJson(`${BigInt.asIntN(8 * value.length, BigInt(`0x0${value.toHex()}`))}e${-Number(scale)}`);
+}
+
 export function messageJson(type: DescMessage, message: Message, known: Registry, form: JsonForm): string {
   function ofMessage(own: ReflectMessage, json: unknown): unknown {
     const { desc } = own;
     if (SPECIAL.test(desc.typeName)) return json;
     if (isWrapperDesc(desc)) return ofItem(desc.fields[0], null, json);
     const object = json as JsonObject;
+    if (form === "typed" && desc.typeName === "confluent.type.Decimal") return decimalOf(own.message) ?? object;
     if (desc.typeName === AnySchema.typeName) return ofAny(own.message as Any, object);
     for (const field of desc.fields) {
       if (Object.hasOwn(object, field.name)) object[field.name] = ofField(own, field, object[field.name]);

@@ -7,6 +7,7 @@ import { type DescFile, type DescMessage, type FileRegistry, fromBinary, fromJso
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 import { FileDescriptorProtoSchema } from "@bufbuild/protobuf/wkt";
 import {
+  type EncodingChoice,
   type JsonForm,
   MAX_PROBLEMS,
   type ParsedSchema,
@@ -78,7 +79,12 @@ export class ProtobufSchema implements ParsedSchema {
     return messageJson(type, fromBinary(type, bytes), registry, form);
   }
 
-  encode(json: string, message?: string): Uint8Array {
+  messageOf(data: Uint8Array): string | undefined {
+    const type = this.#indexedMessage(new BinaryReader(data));
+    return type === this.#root.messages[0] ? undefined : type?.typeName;
+  }
+
+  encode(json: string, { message }: EncodingChoice = {}): Uint8Array {
     const type = messagesOf(this.#root).find(({ name, typeName }) => [undefined, name, typeName].includes(message));
     if (!type) throw new SchemaError(`the schema has no message ${message ?? "type"}`);
     const indexes: number[] = [];

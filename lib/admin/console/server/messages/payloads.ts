@@ -15,7 +15,7 @@ function payloadOf(content: Content, length: number): Payload {
   // A character takes up to three bytes for each of its code units.
   const head = (decoded?.json ?? bytes.subarray(0, 3 * length).toString()).slice(0, length);
   const isText = isUtf8(bytes) && !/[^\P{Cc}\t\n\r]/u.test(head);
-  const format = decoded ? FORMATS[decoded.type] : !isText ? "binary" : content.json ? "JSON" : "text";
+  const format = decoded ? FORMATS[decoded.known.source.type] : !isText ? "binary" : content.json ? "JSON" : "text";
   // A slice alone would keep the whole text in memory.
   const text = format === "binary" ? start.toString("hex") : Buffer.from(head).toString();
   return { size: bytes.length, format, text, base64: start.toString("base64"), problem };

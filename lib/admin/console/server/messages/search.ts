@@ -12,8 +12,10 @@ import { parseInstant } from "../../../../base/time_text.ts";
 import type { Leaders } from "../../../../network/client/leaders.ts";
 import { EARLIEST, LATEST, offsetsAt } from "../../../../network/client/offsets.ts";
 import { type ReadRecord, RecordReader } from "../../../../network/client/record_reader.ts";
-import { decodeRecord } from "../../../records/content.ts";
+import { ByteSink } from "../../../../protocol/records/byte_sink.ts";
+import { type DecodedRecord, decodeRecord } from "../../../records/content.ts";
 import { expressionFilter, type RecordFilter, textFilter } from "../../../records/filter.ts";
+import { addJsonLine } from "../../../records/json_lines.ts";
 import type { RecordDecoder } from "../../../schemas/record_decoder.ts";
 import type { Message, OffsetRange, Search, SearchStep, TopicPartition } from "../../api.ts";
 import { messageOf } from "./payloads.ts";
@@ -34,6 +36,8 @@ const TURN_MS = 100;
 export interface Source {
   readonly leaders: Leaders;
   readonly decoder: RecordDecoder;
+  /** Adds the names of its schemas to a record of a download. */
+  mark(record: ReadRecord): ReadRecord | Promise<ReadRecord>;
 }
 
 /** What a step has made of a record. */
@@ -78,10 +82,22 @@ function* forOneTurn(records: Iterable<ReadRecord>, clock: Clock): Iterable<Read
   }
 }
 
+/** A download must not depend on whether the registry happened to answer. @throws {CommandFailure} */
+function refuseOutage({ key, value }: DecodedRecord): void {
+  const failed = [value, key].find((content) => content?.isOutage);
+  if (failed) throw new CommandFailure(`The schema registry has failed, so nothing was saved: ${failed.problem}`);
+}
+
+async function downloaded(source: Source, record: ReadRecord, decoded: DecodedRecord): Promise<Message> {
+  const out = new ByteSink();
+  addJsonLine(await source.mark(record), out);
+  return { ...messageOf(decoded, "whole"), line: new TextDecoder().decode(out.written()) };
+}
+
 /** Returns one complete message. @throws {CommandFailure} */
 export async function readMessage(
   source: Source,
-  { topic, partition, offset }: TopicPartition & { offset: number },
+  { topic, partition, offset, isDownload }: TopicPartition & { offset: number } & Pick<Search, "isDownload">,
 ): Promise<Message> {
   const reader = readerOf(source, topic, []);
   await reader.assign([{ topic, partition }], { offset }, { offset: offset + 1 });
@@ -90,7 +106,10 @@ export async function readMessage(
       if (sizeOf(record) > MAX_OPENED_BYTES || record.headers.length > MAX_HEADERS) {
         throw new CommandFailure("the message is too large; use kaas consume");
       }
-      return messageOf(await decodeRecord(record, source.decoder), "whole");
+      const decoded = await decodeRecord(record, source.decoder);
+      if (!isDownload) return messageOf(decoded, "whole");
+      refuseOutage(decoded);
+      return await downloaded(source, record, decoded);
     }
   }
   throw new CommandFailure(`${topic}/${partition} no longer has offset ${offset}`);
@@ -119,21 +138,22 @@ async function scopeOf({ leaders }: Source, { topic, partition, from, at, after 
   return { scope, heldBack };
 }
 
-function filterOf({ filter, filterIn, timeZone }: Search, clock: Clock): RecordFilter {
+function filterOf({ filter, filterIn, timeZone }: Search, nowMs: number): RecordFilter {
   if (filter === "") return () => true;
   if (filterIn !== "expression") return textFilter(filter, filterIn);
-  return expressionFilter(filter, (text) => parseInstant(text, clock.wallMs(), timeZone));
+  return expressionFilter(filter, (text) => parseInstant(text, nowMs, timeZone));
 }
 
 /** @throws {CommandFailure | KafkaError} */
 export async function searchStep(source: Source, search: Search): Promise<SearchStep> {
   const { topic, from, limit, isDownload } = search;
   const { clock } = source.leaders;
-  const isMatch = filterOf(search, clock);
+  const { nowMs = clock.wallMs() } = search;
+  const isMatch = filterOf(search, nowMs);
   const isBackward = !isDownload && (from === "newest" || from === "live");
   const begun = search.rest ? null : await scopeOf(source, search);
   const scans = (search.rest ?? begun!.scope).map((range): Scan => ({ ...range, pending: [] }));
-  const step: SearchStep = { messages: [], searched: 0, undecoded: 0, rest: [], ...begun };
+  const step: SearchStep = { messages: [], searched: 0, undecoded: 0, rest: [], nowMs, ...begun };
   const endMs = clock.monotonicMs() + STEP_MS;
   let wholeBytes = isDownload ? WHOLE_BYTES : Infinity;
   let size = FIRST_WINDOW;
@@ -147,13 +167,18 @@ export async function searchStep(source: Source, search: Search): Promise<Search
     while (!reader.isDone) {
       for (const record of forOneTurn(await reader.poll(), clock)) {
         const decoded = await decodeRecord(record, source.decoder);
+        if (isDownload) refuseOutage(decoded);
         const isFound = isMatch(decoded);
         const recordBytes = sizeOf(record);
         bytes += recordBytes;
         if (isFound) wholeBytes -= recordBytes;
-        const form = isDownload && wholeBytes > 0 && record.headers.length <= MAX_HEADERS ? "whole" : "listed";
+        const isWhole = isDownload && wholeBytes > 0 && record.headers.length <= MAX_HEADERS;
         const { timestamp, key, value } = decoded;
-        const match = isFound ? messageOf(decoded, form) : null;
+        const match = !isFound
+          ? null
+          : isWhole
+          ? await downloaded(source, record, decoded)
+          : messageOf(decoded, "listed");
         windows.get(record.partition)!.push({ timestamp, match, problem: value?.problem ?? key?.problem });
       }
     }

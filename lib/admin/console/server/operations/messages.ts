@@ -6,6 +6,8 @@ import { CommandFailure } from "../../../../base/command_errors.ts";
 import type { ClusterClient } from "../../../../network/client/cluster_client.ts";
 import { RecordWriter } from "../../../../network/client/record_writer.ts";
 import { existingTopics } from "../../../operations/partitions.ts";
+import { schemaMarker } from "../../../records/line_schemas.ts";
+import { Placement } from "../../../records/placement.ts";
 import { RegistryClient } from "../../../schemas/client.ts";
 import { RecordDecoder } from "../../../schemas/record_decoder.ts";
 import type { ConsoleUser } from "../console_user.ts";
@@ -21,7 +23,8 @@ const search = {
   at: z.int(),
   filterIn: z.enum(["anywhere", "key", "value", "header", "expression"]),
   filter: z.string().max(1000),
-  timeZone: text.optional(),
+  timeZone: text.refine(isTimeZone, "unknown time zone").optional(),
+  nowMs: z.int().min(0).max(1e14).optional(),
   limit: z.int().min(1).max(5000),
   topicId: text.optional(),
   rest: ranges,
@@ -37,11 +40,24 @@ const record = {
 };
 const EXTERNAL_REGISTRY_MS = 3000;
 
+function isTimeZone(timeZone: string): boolean {
+  try {
+    return Boolean(new Intl.DateTimeFormat("en", { timeZone }));
+  } catch {
+    return false;
+  }
+}
+
 function sourceOf(client: ClusterClient, { home }: ConsoleUser): Source {
   const registry = home.registryUrl === null
     ? RegistryClient.of(client)
     : RegistryClient.at(home.registryUrl, EXTERNAL_REGISTRY_MS);
-  return { leaders: client.leaders(), decoder: new RecordDecoder(registry, systemClock) };
+  const decoder = new RecordDecoder(registry, systemClock);
+  // `kaas produce` compares the marks with the cluster's own registry.
+  const mark: Source["mark"] = home.registryUrl !== null ? (record) => record : schemaMarker(decoder, (error) => {
+    throw error;
+  });
+  return { leaders: client.leaders(), decoder, mark };
 }
 
 export const messages = {
@@ -53,15 +69,17 @@ export const messages = {
     return { ...await searchStep(sourceOf(client, consoleUser), input), topicId };
   }),
   message: query(
-    { ...topicPartition, offset },
+    { ...topicPartition, offset, isDownload: search.isDownload },
     (input, client, consoleUser) => readMessage(sourceOf(client, consoleUser), input),
   ),
   produce: change(record, ({ topic, headers, ...content }, client) => ({
     subject: `topic ${topic}`,
     loss: null,
     async run() {
-      const writer = new RecordWriter(client.leaders(), systemRandom, topic);
-      const [result] = await writer.write([{ ...content, headers: headers.map(([key, value]) => ({ key, value })) }]);
+      const leaders = client.leaders();
+      const records = [{ ...content, headers: headers.map(([key, value]) => ({ key, value })) }];
+      await new Placement(leaders, topic, "Search for the key, and give its partition").place(records);
+      const [result] = await new RecordWriter(leaders, systemRandom, topic).write(records);
       return { result, lines: [`Wrote 1 record to ${topic}/${result.partition}, at offset ${result.offset}.`] };
     },
   })),

@@ -20,7 +20,7 @@ const MAX_DEFAULT_PARTITIONS = 500;
 const starts = { newest: "Newest", live: "Live", oldest: "Oldest", offset: "An offset", time: "A time" };
 const scopes = { anywhere: "Anywhere", key: "Key", value: "Value", header: "Header", expression: "Expression" };
 
-function searchOf(topic: string, { partition, from, at, filterIn, filter = "" }: Record<string, string>): Search {
+function searchOf(topic: string, { partition, from, at, filterIn, filter = "", zone }: Record<string, string>): Search {
   return {
     topic,
     partition: partition ? Number(partition) : null,
@@ -28,7 +28,7 @@ function searchOf(topic: string, { partition, from, at, filterIn, filter = "" }:
     at: Number(at) || 0,
     filterIn: filterIn in scopes ? filterIn as Search["filterIn"] : "anywhere",
     filter,
-    timeZone,
+    timeZone: zone ?? timeZone,
     limit: PAGE,
   };
 }
@@ -40,11 +40,16 @@ export function Messages({ topic, partitionCount }: { topic: string; partitionCo
   const [wanted, setWanted] = useState(addressed);
   const [opened, setOpened] = useState<Message | null>(null);
   const [listed, setListed] = useState<Message[]>([]);
+  const [downloadNotes, setDownloadNotes] = useState<string[]>([]);
   const { found, stop, more } = useSearch(wanted);
-  const { messages, rest, scope, isRunning, error } = found;
+  const { messages, rest, isRunning, error } = found;
   const isWhole = rest?.length === 0;
   const submit = (values: Record<string, string>) => {
     const given = Object.entries(values).filter(([, value]) => value !== "");
+    // A time in an expression must mean the same to whoever gets the address.
+    if (values.filterIn === "expression" && /["']/.test(values.filter)) {
+      given.push(["zone", values.filter === wanted.filter ? wanted.timeZone! : timeZone]);
+    }
     history.replaceState(null, "", `${link("topics", topic)}?${new URLSearchParams(given)}`);
     setWanted(addressed());
   };
@@ -69,17 +74,21 @@ export function Messages({ topic, partitionCount }: { topic: string; partitionCo
           {found.matches > messages.length && `The latest ${messages.length} of `}
           {counted(found.matches, "message")}
           {wanted.filter !== "" && `, ${count(found.searched)} searched`}
+          {!isLive && !isWhole && !isRunning && rest && ". The search is paused, and there may be more."}
           {isWhole && !found.heldBack && !(found.undecoded && wanted.filter) && ". There are no more."}
         </p>
         <div class="row quiet">
           {isRunning && <button type="button" onClick={stop}>Stop</button>}
-          {scope && found.matches > 0 && <Downloads search={wanted} scope={scope} topicId={found.topicId} />}
+          <Downloads search={wanted} found={found} say={setDownloadNotes} />
         </div>
       </div>
+      {wanted.timeZone !== timeZone && <p class="muted">Times in the filter are in {wanted.timeZone}.</p>}
+      {downloadNotes.map((note) => <p key={note} class="warn" role="alert">{note}</p>)}
       <Omissions found={found} isFiltered={wanted.filter !== ""} />
       <Table
         name="messages"
         rows={messages}
+        isPartial={isLive ? found.matches > messages.length : !isWhole}
         pageSize={PAGE_ROWS}
         keyOf={(one) => `${one.partition}/${one.offset}`}
         onShow={setListed}
@@ -152,16 +161,20 @@ function Omissions(
   );
 }
 
-function Downloads({ search, scope, topicId }: Pick<Download, "search" | "scope"> & Pick<Found, "topicId">) {
+/** A download goes on while the list is searched again, as after a change. @param say shows how it has ended */
+function Downloads({ search, found, say }: { search: Search; found: Found; say(notes: string[]): void }) {
+  const { scope, topicId, nowMs, matches } = found;
   const [saved, setSaved] = useState<number | null>(null);
   const running = useRef<AbortController | null>(null);
-  useEffect(() => () => running.current?.abort(), [search]);
+  useEffect(() => () => running.current?.abort(), []);
   const button = (label: string, format: Download["format"]) => {
+    if (scope === undefined || matches === 0) return null;
     const run = () => {
       const { signal } = running.current = new AbortController();
       setSaved(0);
-      return saveMessages({ search: { ...search, topicId }, scope, format, signal, onProgress: setSaved })
-        .catch((error) => signal.aborted || Promise.reject(error)).finally(() => setSaved(null));
+      say([]);
+      return saveMessages({ search: { ...search, topicId, nowMs }, scope, format, signal, onProgress: setSaved })
+        .then(say, (error: Error) => say(signal.aborted ? [] : [error.message])).finally(() => setSaved(null));
     };
     return <Form submit={label} isInline isDisabled={saved !== null} run={run} />;
   };

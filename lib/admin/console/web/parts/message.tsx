@@ -15,7 +15,7 @@ const MAX_SHOWN = 32 * 1024;
 const MAX_INDENT = 40;
 
 /** Returns all of a message that may have been shortened for a list. */
-export function whole(topic: string, message: Message): Promise<Message> {
+function whole(topic: string, message: Message): Promise<Message> {
   const { partition, offset, isCut } = message;
   return isCut ? query("message", { topic, partition, offset }) : Promise.resolve(message);
 }

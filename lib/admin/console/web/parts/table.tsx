@@ -2,7 +2,7 @@
 
 import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import { csvLine, saveCsv } from "../download.ts";
+import { CsvFile } from "../download.ts";
 import { count } from "../words.ts";
 
 type Value = string | number | null | undefined;
@@ -31,12 +31,13 @@ function cell<Row>(column: Column<Row>, row: Row) {
   return <td key={title} class={classesOf(column)}>{content ?? "–"}</td>;
 }
 
-function exportRows<Row>(name: string, columns: readonly Column<Row>[], rows: readonly Row[]): void {
+/** Returns what {@link CsvFile.save} says. */
+function exportRows<Row>(name: string, columns: readonly Column<Row>[], rows: readonly Row[]): string {
   const valued = columns.filter(({ value }) => value);
-  saveCsv(
-    name,
-    [valued.map(({ title }) => title), ...rows.map((row) => valued.map(({ value }) => value!(row)))].map(csvLine),
-  );
+  const csv = new CsvFile();
+  csv.add(valued.map(({ title }) => title));
+  for (const row of rows) csv.add(valued.map(({ value }) => value!(row)));
+  return csv.save(name);
 }
 
 const collator = new Intl.Collator("en", { numeric: true });
@@ -45,23 +46,28 @@ function compare(a: Value, b: Value): number {
   return typeof a === "string" ? collator.compare(a, String(b)) : Number(b ?? -1) - (a ?? -1);
 }
 
-export function Table<Row>({ name, rows, columns, keyOf, empty, hasFilter, tools, pageSize = 50, onShow, onPick }: {
-  /** What the rows are, in the plural. */
-  name: string;
-  rows: readonly Row[];
-  columns: readonly Column<Row>[];
-  keyOf(row: Row): string | number;
-  empty?: ComponentChildren;
-  hasFilter?: boolean;
-  tools?: ComponentChildren;
-  pageSize?: number;
-  /** Gets the rows of the current page. */
-  onShow?(rows: Row[]): void;
-  onPick?(row: NoInfer<Row>): void;
-}) {
+export function Table<Row>(
+  { name, rows, columns, keyOf, empty, hasFilter, isPartial, tools, pageSize = 50, onShow, onPick }: {
+    /** What the rows are, in the plural. */
+    name: string;
+    rows: readonly Row[];
+    columns: readonly Column<Row>[];
+    keyOf(row: Row): string | number;
+    empty?: ComponentChildren;
+    hasFilter?: boolean;
+    /** Whether there may be further rows, which are not loaded. */
+    isPartial?: boolean;
+    tools?: ComponentChildren;
+    pageSize?: number;
+    /** Gets the rows of the current page. */
+    onShow?(rows: Row[]): void;
+    onPick?(row: NoInfer<Row>): void;
+  },
+) {
   const [filter, setFilter] = useState("");
   const [order, setOrder] = useState({ column: -1, sign: 1 });
   const [wantedStart, setStart] = useState(0);
+  const [exportNote, setExportNote] = useState("");
   const found = rows.filter((row) =>
     filter === "" ||
     columns.some(({ value, keywords, format }) =>
@@ -97,11 +103,17 @@ export function Table<Row>({ name, rows, columns, keyOf, empty, hasFilter, tools
         <div class="row tools">
           <input type="search" aria-label={`Filter ${name}`} placeholder={`Filter ${name}`} onInput={onInput} />
           {tools}
-          <button type="button" aria-label={`Export ${name} as CSV`} onClick={() => exportRows(name, columns, found)}>
+          <button
+            type="button"
+            aria-label={`Export ${name} as CSV`}
+            onClick={() => setExportNote(exportRows(name, columns, found))}
+          >
             Export
           </button>
         </div>
       )}
+      {exportNote && <p class="warn">{exportNote}</p>}
+      {isPartial && sortValue && <p class="warn">Only the {count(rows.length)} {name} that are loaded are sorted.</p>}
       {found.length === 0
         ? <p class="empty">{filter === "" ? empty ?? `No ${name}.` : `No ${name} match.`}</p>
         : (

@@ -1,0 +1,100 @@
+/** Writes input to a topic so that a copy stays the same record: with its schema, and in the partition of its key. */
+
+import { systemRandom } from "../../base/clock.ts";
+import { CommandFailure } from "../../base/command_errors.ts";
+import { counted } from "../../base/counted.ts";
+import type { ClusterClient } from "../../network/client/cluster_client.ts";
+import type { Leaders } from "../../network/client/leaders.ts";
+import type { Partitioner } from "../../network/client/partitioner.ts";
+import { RecordWriter } from "../../network/client/record_writer.ts";
+import { RegistryClient } from "../schemas/client.ts";
+import { type InputRecord, parseJsonLine, whySkipped } from "./json_lines.ts";
+import { type EncodingOptions, RecordEncoder } from "./line_schemas.ts";
+import { Placement } from "./placement.ts";
+
+export interface LoadOptions extends EncodingOptions {
+  /** Places all keys, also those of lines that return to their topic. */
+  readonly partitioner?: Partitioner | undefined;
+  /** Whether the lines of other topics keep their partitions too. */
+  readonly keepPartitions?: boolean | undefined;
+}
+
+/** Prepares records for one topic. They pass {@link encode} and then {@link place}, and neither writes anything. */
+export class RecordLoader {
+  readonly #placement: Placement;
+
+  private constructor(
+    private readonly leaders: Leaders,
+    private readonly topic: string,
+    private readonly options: LoadOptions,
+    private readonly encoder: RecordEncoder,
+  ) {
+    const advice =
+      `Export the key's records with "kaas consume ${topic} --json --filter", set their "value" to null, ` +
+      "and load those lines, which keep their partitions. If you know where the keys are, give --partitioner or --partition";
+    this.#placement = new Placement(leaders, topic, advice, options.partitioner);
+  }
+
+  /** @throws {RegistryError} */
+  static async open(client: ClusterClient, leaders: Leaders, topic: string, options: LoadOptions) {
+    const encoder = await RecordEncoder.open(RegistryClient.of(client), topic, options);
+    return new RecordLoader(leaders, topic, options, encoder);
+  }
+
+  /** See {@link RecordEncoder.encode}. @throws {SyntaxError} */
+  encode(record: InputRecord): Promise<void> | void {
+    if (this.options.keepPartitions && record.formerPartition === undefined) {
+      throw new SyntaxError('there is no "partition" to keep');
+    }
+    return this.encoder.encode(record);
+  }
+
+  /** Sets the partitions. The topic must exist. @throws {CommandFailure} @throws {KafkaError} */
+  async place(records: readonly InputRecord[]): Promise<void> {
+    const { topic, options: { partitioner, keepPartitions } } = this;
+    const { length: count } = await this.leaders.partitionsOf(topic);
+    // With one partition, all keys are where they belong.
+    const keepsOwn = partitioner === undefined && count > 1;
+    for (const record of records) {
+      if (keepPartitions || (keepsOwn && record.formerTopic === topic)) record.partition ??= record.formerPartition;
+      if (record.partition === undefined || record.partition < count) continue;
+      const remedy = record.partition === record.formerPartition
+        ? `; give it as many as the source has, or place all keys anew with --partitioner`
+        : "";
+      throw new CommandFailure(
+        `topic ${topic} has no partition ${record.partition}, only ${counted(count, "partition")}${remedy}`,
+      );
+    }
+    await this.#placement.place(records);
+  }
+}
+
+/**
+ * Writes JSON lines to an existing topic, and returns how many records that were. Checks all lines first.
+ * @throws {CommandFailure} that names the line @throws {KafkaError}
+ */
+export async function loadJsonLines(
+  client: ClusterClient,
+  topic: string,
+  lines: Iterable<string> | AsyncIterable<string>,
+  options: LoadOptions = {},
+): Promise<number> {
+  const leaders = client.leaders();
+  const loader = await RecordLoader.open(client, leaders, topic, options);
+  const records: InputRecord[] = [];
+  let number = 0;
+  for await (const line of lines) {
+    number++;
+    try {
+      if (line.trim() === "" || whySkipped(line, topic) !== null) continue;
+      const record = parseJsonLine(line);
+      await loader.encode(record);
+      records.push(record);
+    } catch (error) {
+      throw error instanceof SyntaxError ? new CommandFailure(`line ${number}: ${error.message}`) : error;
+    }
+  }
+  await loader.place(records);
+  await new RecordWriter(leaders, systemRandom, topic).write(records);
+  return records.length;
+}
