@@ -49,9 +49,11 @@ function textOf(value: unknown): string {
 /** Compares as times if both sides are, as numbers if one side is, and otherwise as text. NaN if that is impossible. */
 function order(a: unknown, b: unknown): number {
   if (a === null || b === null) return a === b ? 0 : NaN;
-  const [first, second] = [Time.of(a), Time.of(b)];
+  const first = Time.of(a);
+  const second = Time.of(b);
   if (first && second && first.kind === second.kind) return Math.sign(Number(first.nanos - second.nanos));
-  const [x, y] = [textOf(a), textOf(b)];
+  const x = textOf(a);
+  const y = textOf(b);
   return isNumber(a) || isNumber(b) ? compareNumbers(x, y) : x < y ? -1 : Number(x > y);
 }
 

@@ -4,8 +4,8 @@
  */
 
 import { Buffer, isUtf8 } from "node:buffer";
-import type { ReadRecord } from "../../network/client/record_reader.ts";
 import { UnsupportedApi } from "../../network/client/connection.ts";
+import type { ReadRecord } from "../../network/client/record_reader.ts";
 import { ByteSink } from "../../protocol/records/byte_sink.ts";
 import { ignoreMissing } from "../../registry/api.ts";
 import type { EncodingChoice } from "../../registry/formats/parsed_schema.ts";

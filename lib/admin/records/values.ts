@@ -90,10 +90,12 @@ export function negated(text: string): number | LongNumber {
 
 /** Returns the sign of the difference of two numbers as they are written, or NaN. */
 export function compareNumbers(a: string, b: string): number {
-  const [x, y] = [Number(a || NaN), Number(b || NaN)];
+  const x = Number(a || NaN);
+  const y = Number(b || NaN);
   if (x !== y) return Math.sign(x - y);
   // The same double: only their last digits can differ.
-  const [first, second] = [decimalOf(a), decimalOf(b)];
+  const first = decimalOf(a);
+  const second = decimalOf(b);
   if (first === null || second === null || x === 0) return 0;
   const bySize = first.digits.length + first.exponent - second.digits.length - second.exponent;
   return Math.sign(x) * Math.sign(bySize || (first.digits < second.digits ? -1 : Number(first.digits > second.digits)));

@@ -97,7 +97,8 @@ function randomRecords(random: SeededRandom, ids: Record<string, Uint8Array>, is
 async function download(client, topic: string): Promise<string> {
   const search = { topic, partition: null, from: "oldest", at: 0, filterIn: "anywhere", filter: "", limit: 5000 };
   let text = "";
-  for (let rest; rest?.length !== 0;) {
+  let rest;
+  while (rest?.length !== 0) {
     const step = await messages.search.run({ ...search, rest, isDownload: true }, client, {
       home: { registryUrl: null },
     });
