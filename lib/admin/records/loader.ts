@@ -1,14 +1,12 @@
-/** Writes input to a topic so that a copy stays the same record: with its schema, and in the partition of its key. */
+/** Prepares input for a topic so that a copy stays the same record: with its schema, and in the partition of its key. */
 
-import { systemRandom } from "../../base/clock.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
 import { counted } from "../../base/counted.ts";
 import type { ClusterClient } from "../../network/client/cluster_client.ts";
 import type { Leaders } from "../../network/client/leaders.ts";
 import type { Partitioner } from "../../network/client/partitioner.ts";
-import { RecordWriter } from "../../network/client/record_writer.ts";
 import { RegistryClient } from "../schemas/client.ts";
-import { type InputRecord, parseJsonLine, whySkipped } from "./json_lines.ts";
+import type { InputRecord } from "./json_lines.ts";
 import { type EncodingOptions, RecordEncoder } from "./line_schemas.ts";
 import { Placement } from "./placement.ts";
 
@@ -67,34 +65,4 @@ export class RecordLoader {
     }
     await this.#placement.place(records);
   }
-}
-
-/**
- * Writes JSON lines to an existing topic, and returns how many records that were. Checks all lines first.
- * @throws {CommandFailure} that names the line @throws {KafkaError}
- */
-export async function loadJsonLines(
-  client: ClusterClient,
-  topic: string,
-  lines: Iterable<string> | AsyncIterable<string>,
-  options: LoadOptions = {},
-): Promise<number> {
-  const leaders = client.leaders();
-  const loader = await RecordLoader.open(client, leaders, topic, options);
-  const records: InputRecord[] = [];
-  let number = 0;
-  for await (const line of lines) {
-    number++;
-    try {
-      if (line.trim() === "" || whySkipped(line, topic) !== null) continue;
-      const record = parseJsonLine(line);
-      await loader.encode(record);
-      records.push(record);
-    } catch (error) {
-      throw error instanceof SyntaxError ? new CommandFailure(`line ${number}: ${error.message}`) : error;
-    }
-  }
-  await loader.place(records);
-  await new RecordWriter(leaders, systemRandom, topic).write(records);
-  return records.length;
 }

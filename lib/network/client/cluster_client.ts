@@ -55,6 +55,12 @@ export class ClusterClient {
     return new Leaders(this, systemClock);
   }
 
+  /** Returns another client of this cluster, with the default client ID. kaas shows its own APIs only to that one. */
+  asKaasTool(): ClusterClient {
+    const { clientId: _, ...options } = this.options;
+    return new ClusterClient(options);
+  }
+
   close(): void {
     for (const connection of this.#connections.values()) connection.close();
     this.#connections.clear();

@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { messages } from "../../../lib/admin/console/server/operations/messages.ts";
-import { loadJsonLines } from "../../../lib/admin/records/loader.ts";
 import { RegistryClient } from "../../../lib/admin/schemas/client.ts";
 import { systemRandom } from "../../../lib/base/clock.ts";
 import { RecordReader } from "../../../lib/network/client/record_reader.ts";
@@ -11,6 +10,7 @@ import { RecordWriter } from "../../../lib/network/client/record_writer.ts";
 import { schemaIdBytes } from "../../../lib/registry/schema_ids.ts";
 import { WireBroker } from "../../support/brokers/wire_broker.ts";
 import { clientAt } from "../../support/clients/cluster_content.ts";
+import { loadJsonLines } from "../../support/clients/load_lines.ts";
 import { startCommand } from "../../support/clients/record_commands.ts";
 import { record } from "../../support/schemas/rest.ts";
 import { forEachSeed } from "../../support/seeds.ts";

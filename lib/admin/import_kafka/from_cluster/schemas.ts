@@ -119,9 +119,10 @@ async function firstUse({ options: { source, sinceMs }, plan }: Sides, schemas: 
 
 /** Returns the schemas of a source that is kaas. Null if it has none, or does not tell. */
 async function askRegistry(client: ClusterClient) {
-  const versions: SourceSchema[] = await Array.fromAsync(RegistryClient.of(client).allVersions()).catch((error) =>
-    error instanceof UnsupportedApi || error instanceof RegistryError ? [] : Promise.reject(error)
-  );
+  const tool = client.asKaasTool();
+  const versions: SourceSchema[] = await Array.fromAsync(RegistryClient.of(tool).allVersions())
+    .catch((error) => error instanceof UnsupportedApi || error instanceof RegistryError ? [] : Promise.reject(error))
+    .finally(() => tool.close());
   const highestIds = new Map<string, number>();
   for (const { subject, id } of versions.toSorted((a, b) => a.id - b.id)) {
     highestIds.set(splitSubject(subject).context, id);
