@@ -26,8 +26,9 @@ export function schemaHeaderOf(part: RecordPart): string {
 export function splitSchemaId(bytes: Uint8Array): { id: SchemaId; rest: Uint8Array } | null {
   const size = ID_BYTES[bytes[0]];
   if (!(bytes.length >= size)) return null;
-  const hex = bytes.subarray(1, size).toHex();
-  const id = bytes[0] === 0 ? parseInt(hex, 16) : hex.replace(/(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
+  const id = bytes[0] === 0
+    ? (bytes[1] << 24 | bytes[2] << 16 | bytes[3] << 8 | bytes[4]) >>> 0
+    : bytes.subarray(1, size).toHex().replace(/(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
   return { id, rest: bytes.subarray(size) };
 }
 

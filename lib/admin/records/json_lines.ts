@@ -84,8 +84,8 @@ export function addJsonLine(record: LineRecord, out: ByteSink, isNested = false)
     out.addText("}");
   }
   out.addText("]");
-  if (record.keySchema) out.addText(`,"keySchema":${JSON.stringify(record.keySchema)}`);
-  if (record.valueSchema) out.addText(`,"valueSchema":${JSON.stringify(record.valueSchema)}`);
+  if (record.keySchema) addMark(out, ',"keySchema":{"id":', record.keySchema);
+  if (record.valueSchema) addMark(out, ',"valueSchema":{"id":', record.valueSchema);
   if (record.inexact) out.addText(`,"inexact":${JSON.stringify([...new Set(record.inexact)])}`);
   out.addText(record.uncommitted ? ',"uncommitted":true}\n' : "}\n");
 }
@@ -105,7 +105,8 @@ export function parseJsonLine(text: string): InputRecord {
   const line = parseInputJson(text);
   if (typeof line !== "object" || Array.isArray(line)) throw new SyntaxError('expected an object with a "value"');
   const fields = withKnownFields(Object(line));
-  const { key = null, value, headers = [], timestamp, topic, partition, inexact } = fields;
+  const { key = null, value, headers = [], timestamp, topic, inexact } = fields;
+  const partition = fields.partition ?? undefined;
   if (!Array.isArray(headers)) throw new SyntaxError(HEADERS_FORM);
   if (partition !== undefined && !isIndex(partition)) throw new SyntaxError('"partition" must be a number from 0 on');
   const contentOf = (name: string, json: unknown) =>
@@ -164,6 +165,16 @@ function headerOf(json: unknown): { key: string; value: Uint8Array | string | nu
   const { key, value } = Array.isArray(json) ? { key: json[0], value: json[1] } : Object(json);
   if (typeof key !== "string" || Object.keys(Object(json)).length > 2) throw new SyntaxError(HEADERS_FORM);
   return { key, value: fromJson(value, 'the value of a header must be a string, null or {"base64": …}') };
+}
+
+/** Takes a fraction of the time of `JSON.stringify`. */
+function addMark(out: ByteSink, start: string, { id, digest, decoded, message }: SchemaMark): void {
+  out.addText(start);
+  out.addText(typeof id === "number" ? `${id}` : `"${id}"`);
+  out.addText(',"digest":"');
+  out.addText(digest);
+  out.addText(decoded ? '","decoded":true' : '"');
+  out.addText(message === undefined ? "}" : `,"message":${JSON.stringify(message)}}`);
 }
 
 function addBytes(out: ByteSink, bytes: Uint8Array | null): void {

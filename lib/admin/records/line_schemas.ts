@@ -38,6 +38,8 @@ export function schemaMarker(
 ): (record: LineRecord) => LineRecord | Promise<LineRecord> {
   /** Null for an ID that the registry has given no schema for. */
   const marks = new Map<string, SchemaMark | null>();
+  /** Most records have the schemas of the one before. */
+  const last: Partial<Record<RecordPart, { id: SchemaId; topic: string; name: string }>> = {};
 
   /** Data has a schema only if that decodes it. One such record proves the ID for the others. */
   async function learn(record: LineRecord, part: RecordPart, id: SchemaId, name: string): Promise<void> {
@@ -56,9 +58,14 @@ export function schemaMarker(
       const part = RECORD_PARTS[at];
       const named = namedSchemaOf(record, part);
       if (named === null) continue;
-      const name = `${named.id} ${record.topic}-${part}`;
+      const { id } = named;
+      const { topic } = record;
+      if (last[part]?.id !== id || last[part].topic !== topic) {
+        last[part] = { id, topic, name: `${id} ${topic}-${part}` };
+      }
+      const { name } = last[part];
       const mark = marks.get(name);
-      if (mark === undefined) return learn(record, part, named.id, name).then(() => markParts(record, at + 1));
+      if (mark === undefined) return learn(record, part, id, name).then(() => markParts(record, at + 1));
       if (mark !== null) record[MARK_FIELDS[part]] = mark;
     }
     return record;
