@@ -102,7 +102,8 @@ export class RestoreSource {
 
   /** Returns the offset after the last record of a partition. Call after {@link writeClusterFiles}. */
   endOffsetOf(topicId: string, index: number): number {
-    return this.#tails.get(logKey(topicId, index))?.logEndOffset ?? rangeIn(this.offsets, topicId, index)?.endOffset ?? 0;
+    return this.#tails.get(logKey(topicId, index))?.logEndOffset ?? rangeIn(this.offsets, topicId, index)?.endOffset ??
+      0;
   }
 
   /**

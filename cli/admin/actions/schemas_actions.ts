@@ -12,10 +12,10 @@ import { printable, table } from "../../../lib/base/text_table.ts";
 import { ignoreMissing, type Reference, type RegisteredSchema } from "../../../lib/registry/api.ts";
 import { joinedUpTo, LARGE_FILE_MIB } from "../../../lib/volume/disk/input_file.ts";
 import type { CommandContext } from "../../command_context.ts";
-import { requireConsent } from "../../consent.ts";
 import type { Input } from "../../streams.ts";
 import { type ConnectedOptions, printResult, withCluster } from "../cluster_options.ts";
 import { askPassword } from "../login.ts";
+import { perform } from "../perform.ts";
 
 type Options<Own> = ConnectedOptions & Readonly<Own>;
 type FileOptions = Options<{ subject: string; file: string; type?: string; reference?: Reference[]; normalize?: true }>;
@@ -125,12 +125,17 @@ export async function deleteSchemas(
   const { subject, version, permanent } = options;
   const what = `${version === undefined ? "all versions" : `version ${version}`} of ${subject}`;
   const path = restPath`/subjects/${subject}` + (version === undefined ? "" : `/versions/${version}`);
-  requireConsent(context, options, `Delete ${what}${permanent ? ", so that their records cannot be decoded" : ""}?`);
-  const deleted = await withRegistry(context, options, async (registry) => {
-    if (permanent) await registry.call("DELETE", path).catch(ignoreMissing);
-    return await registry.call<number | number[]>("DELETE", `${path}?permanent=${permanent ?? false}`);
-  });
-  printResult(context, options, { subject, versions: [deleted].flat() }, () => `Deleted ${what}.\n`);
+  const question = `Delete ${what}${permanent ? ", so that their records cannot be decoded" : ""}?`;
+  await perform(context, options, (client) => ({
+    subject: `subject ${subject}`,
+    loss: { question, effects: [] },
+    async run() {
+      const registry = RegistryClient.of(client);
+      if (permanent) await registry.call("DELETE", path).catch(ignoreMissing);
+      const deleted = await registry.call<number | number[]>("DELETE", `${path}?permanent=${permanent ?? false}`);
+      return { result: { subject, versions: [deleted].flat() }, lines: [`Deleted ${what}.`] };
+    },
+  }), null);
 }
 
 export async function importRegistry(context: CommandContext, source: string, options: Options<{ context?: string }>) {

@@ -56,7 +56,13 @@ export interface Changes {
   deleteTopic: { topic: string };
   /** The offset -1 is the end. */
   deleteRecords: { cuts: (TopicPartition & { offset: number })[] };
-  undeleteTopic: { topic: string; topicId: string; newName: string; replaces?: boolean; settings?: Record<string, string> };
+  undeleteTopic: {
+    topic: string;
+    topicId: string;
+    newName: string;
+    replaces?: boolean;
+    settings?: Record<string, string>;
+  };
   purgeTopic: { topic: string; topicId: string };
   createSnapshot: { name: string | null; topics: string[] | null };
   deleteSnapshot: { snapshot: string };

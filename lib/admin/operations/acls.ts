@@ -108,7 +108,8 @@ export function storedAcls(store: AclStore): AclSource {
   return {
     list: () => Promise.resolve(store.acls),
     create: (acls) => alter((present) => [...present, ...acls]),
-    remove: (filters) => alter((present) => present.filter((acl) => !filters.some((one) => matchesAclFilter(one, acl)))),
+    remove: (filters) =>
+      alter((present) => present.filter((acl) => !filters.some((one) => matchesAclFilter(one, acl)))),
     policy: () => Promise.resolve(null),
   };
 }

@@ -49,7 +49,12 @@ export function planDrain(placement: Placement, params: Drain): Plan {
         return !now.wasOrdered || length <= timeouts.givenUp.size;
       }, { intervalMs: POLL_INTERVAL_MS, timeoutMs });
       const remaining = left.names.map((partition) => ({ partition, why: timeouts.reasonFor(partition, nodeId) }));
-      const result = { nodeId, drained: left.wasOrdered && remaining.length === 0, moved: total - remaining.length, remaining };
+      const result = {
+        nodeId,
+        drained: left.wasOrdered && remaining.length === 0,
+        moved: total - remaining.length,
+        remaining,
+      };
       if (result.drained) return { result, lines: [`broker ${nodeId} is drained: ${countedDuties(before)} moved`] };
       const reasons = shortList(remaining.map(({ partition, why }) => `${partition}: ${why}`));
       const failure = left.wasOrdered

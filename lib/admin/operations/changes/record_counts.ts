@@ -43,10 +43,16 @@ export function countAfter(spans: readonly Pick<Span, "start" | "end">[], ends: 
 }
 
 /** Resolves to null if the caller may not know the partitions' sizes. */
-export async function countBeyond(client: ClusterClient, spans: readonly Span[], limitBytes: number): Promise<number | null> {
+export async function countBeyond(
+  client: ClusterClient,
+  spans: readonly Span[],
+  limitBytes: number,
+): Promise<number | null> {
   const sizes = (await probePartitions(client, spans)).map(({ bytes }) => bytes);
   if (sizes.includes(null)) return null;
-  return sum(spans.map(({ start, end }, at) => Math.ceil((end - start) * Math.max(0, 1 - limitBytes / sizes[at]!) || 0)));
+  return sum(
+    spans.map(({ start, end }, at) => Math.ceil((end - start) * Math.max(0, 1 - limitBytes / sizes[at]!) || 0)),
+  );
 }
 
 /** Counts former values, records without a key, and tombstones. Resolves to null if the topic is too large to read. */

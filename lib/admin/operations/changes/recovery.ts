@@ -168,7 +168,9 @@ function backupLines({ newName, isDryRun }: Copy, report: TopicRestoreReport, dr
     ...restoreLines(`Topic ${newName} ${isDryRun ? "can be" : "was"} restored`, report),
     ...dropped,
     ...isDryRun ? [`Nothing was changed. Add ${flags} to restore the topic.`] : [
-      ...dropped.length > 0 ? [`The former ${newName} was deleted${report.former ? ", and can be undeleted" : ""}.`] : [],
+      ...dropped.length > 0
+        ? [`The former ${newName} was deleted${report.former ? ", and can be undeleted" : ""}.`]
+        : [],
       "The brokers download the records in the background, and read them from the backup until then.",
     ],
   ];

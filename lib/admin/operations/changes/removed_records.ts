@@ -63,13 +63,19 @@ export async function removedRecords(
     const name = topic.name!;
     const lose = (line: string) => losses.set(name, [...losses.get(name) ?? [], `${name}: ${line}`]);
     const all = byTopic.get(name) ?? [];
-    if (all.length === 0 && !isOfBrokers) lose("records may be deleted for good; you may not see the topic's settings.");
+    if (all.length === 0 && !isOfBrokers) {
+      lose("records may be deleted for good; you may not see the topic's settings.");
+    }
     const rules = distinctRules(client, all);
     const spans = rules.length === 0 ? [] : await spansOf(client, topic);
     const total = spans && countAll(spans);
     for (const { text, count } of rules) {
       const lost = total && await count(spans!).catch(nullIfDenied);
-      const amount = lost !== null ? `about ${lost} of ${counted(total!, "record")}` : total ? `up to ${counted(total, "record")}` : "an unknown number";
+      const amount = lost !== null
+        ? `about ${lost} of ${counted(total!, "record")}`
+        : total
+        ? `up to ${counted(total, "record")}`
+        : "an unknown number";
       if (lost === 0) limits.add(`From now on, records ${text} are deleted for good.`);
       else lose(`records ${text} are deleted for good, which is ${amount}.`);
     }
@@ -94,7 +100,10 @@ export async function movedKeys(
   topic: TopicMetadata,
   changes: Readonly<Record<string, string | null>>,
 ): Promise<Loss | null> {
-  const change = { resources: [{ type: ResourceType.topic, name: topic.name! }], changes: new Map(Object.entries(changes)) };
+  const change = {
+    resources: [{ type: ResourceType.topic, name: topic.name! }],
+    changes: new Map(Object.entries(changes)),
+  };
   const all = (await limitsOfTopics(client, [topic], change)).get(topic.name!);
   if (all?.every(([, after]) => after.formerValueMs === Infinity)) return null;
   if ((await spansOf(client, topic))?.every(({ start, end }) => start === end)) return null;
@@ -186,4 +195,3 @@ function nullIfDenied(error: unknown): null {
   if (isDenial(error)) return null;
   throw error;
 }
-

@@ -159,7 +159,9 @@ export async function planTopicDeletion(client: ClusterClient, params: TopicDele
       });
       const results = [...responses, ...found.filter(isAbsent)];
       // A topic that was there, and is absent now, may have been deleted by an attempt whose answer was lost.
-      const gone = results.filter((one) => one.errorCode === ErrorCode.NONE || (isAbsent(one) && doomed.has(one.name!)));
+      const gone = results.filter((one) =>
+        one.errorCode === ErrorCode.NONE || (isAbsent(one) && doomed.has(one.name!))
+      );
       const purged = await forEachItem(purges ? gone : [], ({ name }) => purgeTopic(client, { topic: name! }));
       const kept = keepsTopics && !purges ? await listDeletedTopics(client) : [];
       const expiries = new Map(kept.map(({ topicId, expiresMs }) => [topicId, expiresMs]));

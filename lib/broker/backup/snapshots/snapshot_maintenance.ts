@@ -40,8 +40,11 @@ export interface SnapshotMaintenanceOptions extends Platform {
 export class SnapshotMaintenance implements Component {
   #timer: Timer | null = null;
   #ticking: Promise<void> = Promise.resolve();
-  #inventory: { readonly snapshots: readonly Snapshot[]; readonly deleted: readonly DeletedTopic[]; readonly atMs: number } | null =
-    null;
+  #inventory: {
+    readonly snapshots: readonly Snapshot[];
+    readonly deleted: readonly DeletedTopic[];
+    readonly atMs: number;
+  } | null = null;
   #failures = 0;
   #retryAtMs = -Infinity;
   #hasDeleted = false;
@@ -85,7 +88,9 @@ export class SnapshotMaintenance implements Component {
       await topicStore.deletion.sweep();
     }
     // The replacement may have appeared, and been deleted since.
-    if (this.unreplacedTopics().length > 0) this.#inventory = { ...this.#inventory!, deleted: await topicStore.deleted.list() };
+    if (this.unreplacedTopics().length > 0) {
+      this.#inventory = { ...this.#inventory!, deleted: await topicStore.deleted.list() };
+    }
     // Periods are aligned, so the next controller keeps the rhythm, and a clock that was wrong blocks nothing.
     const periodOf = (wallMs: number) => Math.floor(wallMs / this.#intervalMs);
     const isDue = () =>

@@ -30,7 +30,10 @@ export function tryAccessChangeHandler(
         (authorizer.mode === "off" ||
           (after.operations({ principal: id, host }, "cluster", CLUSTER) & TO_UNDO) === TO_UNDO);
       if (principal.isBroker || mayUndo(principal.id)) return { callerMayUndo: true };
-      return { callerMayUndo: false, otherAdministrator: authentication.users.names().find((name) => mayUndo(`User:${name}`)) ?? null };
+      return {
+        callerMayUndo: false,
+        otherAdministrator: authentication.users.names().find((name) => mayUndo(`User:${name}`)) ?? null,
+      };
     },
   };
 }

@@ -54,8 +54,7 @@ export const access = {
   ),
   deleteUser: change(
     { user: text },
-    async (params, client) =>
-      planUserDeletion(await servedUsers(client), client, params),
+    async (params, client) => planUserDeletion(await servedUsers(client), client, params),
   ),
   quotas: query({}, (_, client) => describeQuotas(client)),
   alterQuota: change(

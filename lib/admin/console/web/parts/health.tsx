@@ -14,6 +14,10 @@ export function ClusterVerdict() {
 
 function FetchedVerdict() {
   const { data, error } = useQuery("health", {});
+  const brokers = useQuery("cluster", {}).data?.brokers ?? [];
+  // A broker that hangs holds the next verdict up for seconds.
+  const isSilent = brokers.some(({ workers, responds }) => workers > 0 && !responds);
+  if (isSilent && !error && data?.verdict === "healthy") return null;
   // An old verdict must not outlive the broker that gave it.
   return error || !data ? <QueryProblem error={error} /> : <Verdict subject="The cluster" {...data} />;
 }
