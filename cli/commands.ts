@@ -30,6 +30,7 @@ import { clientsCommand, healthCommand, perfCommand } from "./diagnosis/commands
 import { importKafkaCommand } from "./import_kafka/command.ts";
 import { profilesCommand } from "./profiles/command.ts";
 import { consumeCommand, produceCommand } from "./records/commands.ts";
+import { testBrokerCommand } from "./test_cluster/command.ts";
 import { checkVolumeCommand } from "./volume/check_volume.ts";
 import { dumpSegmentCommand } from "./volume/dump_segment.ts";
 import { freeSpaceCommand } from "./volume/free_space.ts";
@@ -90,12 +91,16 @@ const OVERVIEW: Record<string, [create: CreateCommand, summary: string][]> = {
     [inspectPartitionCommand, "Show a partition's segments and offsets."],
     [dumpSegmentCommand, "Print the batches of segment files."],
   ],
-  "Other:": [[completionCommand, "Print a script for completion in a shell."]],
+  "Other:": [
+    [testBrokerCommand, "Run brokers that a test controls."],
+    [completionCommand, "Print a script for completion in a shell."],
+  ],
 };
 const NOT_ADMINISTRATION: readonly CreateCommand[] = [
   produceCommand,
   consumeCommand,
   controllerCommand,
+  testBrokerCommand,
   completionCommand,
 ];
 

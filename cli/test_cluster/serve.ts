@@ -1,51 +1,52 @@
 /**
- * The process that `startKaas` starts, with a data folder as its argument. It takes calls as JSON lines on stdin, answers
- * on stdout and logs to stderr, so only its parent can control it. It ends when the parent does.
+ * Implements `kaas test-broker`. Calls come on stdin and are answered on stdout, one after the other, so only the parent
+ * can control the brokers. `docs/reference/test-broker.md` describes them.
  */
 
-import { finishesWithin, keepAlive, systemClock } from "../../lib/base/clock.ts";
+import { createInterface } from "node:readline";
+import { Readable } from "node:stream";
+import { repeat, systemClock } from "../../lib/base/clock.ts";
 import { createLogger, errorText } from "../../lib/base/observability/logger.ts";
-import { reportUnhandled, stopSignals } from "../exit.ts";
-import { processTerminal } from "../terminal.ts";
+import type { CommandContext } from "../command_context.ts";
+import { type Call, parseCall } from "./calls.ts";
 import { TestCluster } from "./test_cluster.ts";
 
-/** File operations in flight can add to a folder while it is being removed. */
-const REMOVAL_TRIES = 5;
-const STOP_MS = 5000;
+const PARENT_CHECK_MS = 250;
+const MAX_LOG_LENGTH = 1 << 20;
 
-const [dataFolder] = Deno.args;
-const { out, err } = processTerminal();
-const logger = createLogger({ level: "info", format: "text", clock: systemClock, write: err });
-reportUnhandled((error) => logger.error("unexpected failure; please report it", { error }));
-const cluster = new TestCluster(dataFolder, logger);
+export async function serve(context: CommandContext, { verbose }: { readonly verbose?: true }): Promise<void> {
+  const { terminal, streams } = context;
+  let log = "";
+  const write = (text: string) => {
+    if (verbose) terminal.err(text);
+    log += text;
+    if (log.length > 2 * MAX_LOG_LENGTH) log = log.slice(-MAX_LOG_LENGTH);
+  };
+  const logger = createLogger({ level: "info", format: "text", clock: systemClock, write });
+  context.reportUnhandled((error) => logger.error("unexpected failure; please report it", { error }));
+  await using cluster = new TestCluster({ logger, logs: () => log.slice(-MAX_LOG_LENGTH), kaas: context.invocation });
 
-async function answer({ id, method, args }: { id: number; method: keyof TestCluster; args: unknown[] }) {
-  try {
-    // JSON turns an omitted argument into null.
-    return { id, result: await Reflect.apply(cluster[method], cluster, args.map((arg) => arg ?? undefined)) };
-  } catch (error) {
-    return { id, error: errorText(error, { forPeople: true }) };
-  }
-}
-
-async function end(): Promise<never> {
-  // Windows removes no folder that has an open file.
-  if (Deno.build.os === "windows") await keepAlive(finishesWithin(systemClock, STOP_MS, cluster.stop()));
-  for (let tries = 0; tries < REMOVAL_TRIES; tries++) {
+  const answer = async (line: string) => {
+    let id: unknown = null;
     try {
-      Deno.removeSync(dataFolder, { recursive: true });
-    } catch {
-      // Already gone, or not yet empty.
+      const json = JSON.parse(line);
+      id = json?.id ?? null;
+      const { method, params }: Call = parseCall(json);
+      return { id, result: await cluster[method](params as never) ?? null };
+    } catch (error) {
+      return { id, error: errorText(error, { forPeople: true }) };
     }
-  }
-  Deno.exit();
+  };
+  const answerAll = async () => {
+    for await (const line of createInterface({ input: Readable.from((await streams.input("-")).chunks) })) {
+      if (line.trim() !== "") await streams.write(new TextEncoder().encode(`${JSON.stringify(await answer(line))}\n`));
+    }
+  };
+  await Promise.race([answerAll(), context.nextStopSignal(), parentEnded()]);
 }
 
-for (const signal of stopSignals) Deno.addSignalListener(signal, end);
-let rest = "";
-for await (const text of Deno.stdin.readable.pipeThrough(new TextDecoderStream())) {
-  const lines = (rest + text).split("\n");
-  rest = lines.pop()!;
-  for (const line of lines) void answer(JSON.parse(line)).then((reply) => out(`${JSON.stringify(reply)}\n`));
+/** The end of stdin may never come: another child of the parent can have inherited the pipe. */
+function parentEnded(): Promise<void> {
+  const parent = Deno.ppid;
+  return new Promise((resolve) => repeat(systemClock, PARENT_CHECK_MS, () => Deno.ppid !== parent && resolve()));
 }
-await end();

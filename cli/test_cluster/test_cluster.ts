@@ -1,95 +1,158 @@
-/** The brokers behind `startKaas`, all in this process. `../package/testing.d.cts` documents the methods. */
+/**
+ * The brokers of `kaas test-broker`, all in this process, with a method for each of its calls.
+ *
+ * A reset crashes all brokers, and starts new ones on an empty folder and the same ports. So nothing can outlive it.
+ */
 
-import type { KaasOptions, RefusalOptions, Settings, TopicOptions } from "../../deploy/npm/package/testing.d.cts";
-import { startRegistry } from "../../lib/admin/schemas/listener.ts";
-import { systemClock, until } from "../../lib/base/clock.ts";
-import { ErrorCode, isRefusal } from "../../lib/base/errors.ts";
+import { cpSync, mkdtempSync } from "node:fs";
+import { rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { RunningEndpoint } from "../../lib/admin/http/endpoint.ts";
+import { shellWord } from "../../lib/base/advice.ts";
+import { settleAll } from "../../lib/base/async/settle_all.ts";
+import { systemClock, systemRandom, until } from "../../lib/base/clock.ts";
+import { isRefusal } from "../../lib/base/errors.ts";
 import type { Logger } from "../../lib/base/observability/logger.ts";
+import { withoutUnit } from "../../lib/base/units.ts";
 import type { Broker } from "../../lib/broker/handlers/shared/served_broker.ts";
 import { createTopic } from "../../lib/broker/handlers/shared/topic_creation.ts";
-import type { BrokerInternals, Instruments } from "../../lib/broker/instruments.ts";
 import { replicasOf } from "../../lib/broker/partitions/leadership/assignment_view.ts";
-import { type RunningBroker, startBroker } from "../../lib/broker/start_broker.ts";
-import type { Disk } from "../../lib/volume/disk/disk.ts";
-import { realDisk } from "../../lib/volume/disk/real_disk.ts";
-import { resolveSettings } from "../broker_settings.ts";
-import { type ProduceErrors, refusingWrites } from "./refused_writes.ts";
+import type { Params } from "./calls.ts";
+import { Faults } from "./faults.ts";
+import type { Fixtures } from "./fixtures.ts";
+import { type LockHolders, Machine } from "./machine.ts";
 import { SkippingClock } from "./skipping_clock.ts";
+import { succeedCluster } from "./succession.ts";
+import { TestBroker } from "./test_broker.ts";
 
-const DEFAULTS: Settings = {
-  "listeners": "PLAINTEXT://127.0.0.1:0",
-  "registry.listen": "127.0.0.1:0",
-  "group.initial.rebalance.delay.ms": 0,
-  // Brokers in one process cannot crash separately, and a busy machine must not make their sessions expire.
-  "broker.session.timeout.ms": 60_000,
-  "log.dir.ballast.bytes": 0,
-  "log.dir.reserve.bytes": 0,
-};
+const WAITING = { intervalMs: 1, timeoutMs: 60_000 };
+const REMOVAL = { recursive: true, force: true, maxRetries: 5 };
 
-const WAIT_MS = 30_000;
-const POLL_MS = 5;
+export interface TestClusterOptions {
+  readonly logger: Logger;
+  logs(): string;
+  /** What the user types to run kaas. */
+  readonly kaas: string | undefined;
+}
 
-/** The controls of a cluster for tests. Methods check their arguments, which come from untyped tests. */
-export class TestCluster {
-  readonly #clock = new SkippingClock();
-  readonly #refusals: ProduceErrors = new Map();
-  readonly #nodes: BrokerInternals[] = [];
-  readonly #running: RunningBroker[] = [];
-  #registryUrl: string | undefined;
+export class TestCluster implements AsyncDisposable {
+  readonly #dataFolder = mkdtempSync(join(tmpdir(), "kaas-"));
+  readonly #faults = new Faults();
+  /** The running brokers, by node id. */
+  readonly #brokers = new Map<number, TestBroker>();
+  /** Also those of brokers that are still starting. */
+  readonly #machines = new Set<Machine>();
+  readonly #ports = new Map<number, ReadonlyMap<string, number>>();
+  readonly #locks: LockHolders = new Map();
+  #clock = new SkippingClock();
+  #registry: { readonly endpoint: RunningEndpoint; readonly host: TestBroker } | null = null;
+  #registryUrl = "";
+  #initial: Params<"start"> | null = null;
+  #fixtures: Fixtures | null = null;
+  #resets = 0;
 
-  constructor(private readonly dataFolder: string, private readonly logger: Logger) {}
+  constructor(private readonly options: TestClusterOptions) {}
 
-  /** Returns the addresses of the brokers, by node id, and that of the schema registry. */
-  async start(options: Omit<KaasOptions, "signal">): Promise<{ brokers: string[]; registryUrl: string }> {
-    const { brokers = 1, topics = [], settings = {} } = only(options, "brokers", "topics", "settings");
-    if (!Array.isArray(topics)) throw new Error("topics must be an array");
-    if (!Number.isInteger(brokers) || brokers < 1) throw new Error("brokers must be a positive integer");
-    const addresses: string[] = [];
-    while (addresses.length < brokers) addresses.push(await this.#startBroker(addresses.length, settings));
-    await this.#until("the brokers to form a cluster", ({ cluster }) => cluster.nodeIds().length === brokers);
-    await Promise.all(topics.map((topic) => this.createTopic(topic)));
-    return { brokers: addresses, registryUrl: this.#registryUrl ?? "" };
+  async start(params: Params<"start">) {
+    if (this.#initial !== null) throw new Error("the brokers have been started already");
+    if (params.fixtures !== undefined) {
+      this.#fixtures = await (await import("./fixtures.ts")).Fixtures.read(params.fixtures, params.topics);
+    }
+    const clusterId = systemRandom.uuid().replaceAll("-", "").slice(0, 21) + "A";
+    this.#initial = { ...params, settings: { "cluster.id": clusterId, ...params.settings } };
+    await this.#begin().catch(async (error) => {
+      await this.#wipe();
+      this.#initial = this.#fixtures = null;
+      throw error;
+    });
+    const brokers = this.#nodeIds.map((nodeId) => this.#brokers.get(nodeId)!.address);
+    return { brokers, bootstrap: brokers.join(), registryUrl: this.#registryUrl, dataFolder: this.#dataFolder };
   }
 
-  async createTopic(topic: string | TopicOptions): Promise<void> {
-    const { name, partitions = -1, config = {} } = typeof topic === "string"
-      ? { name: topic }
-      : only(topic, "name", "partitions", "config");
-    if (typeof name !== "string") throw new Error("a topic needs a name");
-    if (!Number.isInteger(partitions)) throw new Error("partitions must be a positive integer");
-    const configs = Object.entries(config).map(([name, value]) => ({ name, value: String(value) }));
-    const spec = { name, numPartitions: partitions, replicationFactor: -1, assignments: [], configs };
-    const outcome = await createTopic(this.#nodes[0].broker, spec);
-    if (isRefusal(outcome)) throw new Error(outcome.message);
+  async reset(): Promise<void> {
+    this.#requireBroker(0);
+    await this.#wipe();
+    await succeedCluster(new Machine(this.#clock, this.#locks).disk, this.#dataFolder, ++this.#resets);
+    await this.#begin();
+  }
+
+  /** Copies the data into a folder that stays. The brokers stop for that, so that the copy is whole. */
+  async keep(): Promise<{ dataFolder: string; command: string }> {
+    const running = [...this.#brokers.keys()];
+    // The session of a crashed broker would keep its partitions from the broker that opens the copy.
+    await this.#startBrokers(this.#nodeIds.filter((nodeId) => !running.includes(nodeId)));
+    await this.#takeDown(this.#nodeIds, (broker) => broker.stop());
+    const dataFolder = mkdtempSync(join(tmpdir(), "kaas-kept-"));
+    cpSync(this.#dataFolder, dataFolder, { recursive: true });
+    await this.#startBrokers(running);
+    const { kaas = "kaas" } = this.options;
+    return { dataFolder, command: `${kaas} broker --data ${shellWord(dataFolder)} --listen localhost:0` };
+  }
+
+  logs(): string {
+    return this.options.logs();
+  }
+
+  async createTopic({ name, partitions: numPartitions = -1, config }: Params<"createTopic">): Promise<void> {
+    const configs = Object.entries(config).map(([name, value]) => ({ name, value: withoutUnit(name, `${value}`) }));
+    const outcome = await createTopic(this.#any, {
+      name,
+      numPartitions,
+      replicationFactor: -1,
+      assignments: [],
+      configs,
+    });
+    if (isRefusal(outcome)) throw new Error(`topic ${name}: ${outcome.message}`);
     await this.#until(`topic ${name}`, ({ topics, cluster }) => !!topics.get(name) && !!cluster.leadershipOf(name, 0));
   }
 
-  refuseWrites(options: RefusalOptions = {}): void {
-    const { topic, error = "NOT_ENOUGH_REPLICAS" } = only(options, "topic", "error");
-    const code = new Map(Object.entries(ErrorCode)).get(error);
-    if (!code) throw new Error(`${error} is not the name of a Kafka error`);
-    this.#refusals.set(topic, code);
+  addFault(fault: Params<"addFault">): void {
+    this.#requireBroker(fault.broker ?? 0);
+    this.#faults.add(fault);
+  }
+
+  clearFaults(): void {
+    this.#faults.clear();
+  }
+
+  refuseWrites(params: Params<"refuseWrites">): void {
+    this.addFault({ api: "Produce", ...params, applied: false, delayMs: 0, loseResponse: false });
   }
 
   acceptWrites(): void {
-    this.#refusals.clear();
+    this.#faults.clear("Produce");
   }
 
   dropConnections(): void {
-    for (const connection of this.#nodes.flatMap(({ connections }) => [...connections])) {
-      connection.close("dropped by the test");
+    for (const { internals } of this.#brokers.values()) {
+      for (const connection of [...internals.connections]) connection.close("dropped by the test");
     }
   }
 
-  async movePartition(topic: string, partition = 0, to?: number): Promise<number> {
-    const count = this.#nodes.length;
-    if (count === 1) throw new Error("a partition needs a broker to move to: use startKaas({ brokers: 2 })");
-    const { cluster } = this.#nodes[0].broker;
-    const leadership = cluster.leadershipOf(topic, partition);
-    if (leadership === null) throw new Error(`there is no partition ${topic}/${partition}`);
-    const nodeId = to ?? (leadership.nodeId + 1) % count;
-    if (!cluster.isAlive(nodeId)) throw new Error(`there is no broker ${nodeId}`);
-    const before = replicasOf(leadership);
+  /** Waits for a leader that runs. */
+  async leaderOf({ topic, partition }: Params<"leaderOf">): Promise<number> {
+    const leader = ({ cluster }: Broker) => cluster.leadershipOf(topic, partition)?.nodeId ?? -1;
+    if (partition >= (this.#any.topics.get(topic)?.partitionCount ?? 0)) {
+      throw new Error(`there is no partition ${topic}/${partition}`);
+    }
+    await this.#until(
+      "a leader",
+      (broker) =>
+        this.#brokers.has(leader(broker)) && leader(broker) === leader(this.#any) &&
+        broker.cluster.leadershipOf(topic, partition)!.movesTo === null,
+    );
+    return leader(this.#any);
+  }
+
+  async movePartition({ topic, partition, to }: Params<"movePartition">): Promise<number> {
+    if (this.#started.brokers === 1) throw new Error("a partition needs a broker to move to: start with brokers: 2");
+    const leader = await this.leaderOf({ topic, partition });
+    const nodeIds = this.#nodeIds.filter((nodeId) => this.#brokers.has(nodeId));
+    const nodeId = to ?? nodeIds.find((one) => one > leader) ?? nodeIds[0];
+    this.#running(nodeId);
+    const { cluster } = this.#any;
+    const before = replicasOf(cluster.leadershipOf(topic, partition)!);
     const replicas = [...new Set([nodeId, ...before])].slice(0, before.length);
     await cluster.chooseLeaders([{ topic, partition, replicas }]);
     await this.#until("the move", ({ cluster }) => {
@@ -100,70 +163,129 @@ export class TestCluster {
     return nodeId;
   }
 
-  async advanceClock(ms: number): Promise<void> {
-    if (!Number.isSafeInteger(ms) || ms < 0) throw new Error("the clock advances by a whole number of ms, at least 0");
+  stopBroker({ broker }: Params<"stopBroker">): Promise<void> {
+    return this.#takeDown([broker], (one) => one.stop());
+  }
+
+  crashBroker({ broker }: Params<"crashBroker">): Promise<void> {
+    return this.#takeDown([broker], (one) => one.crash());
+  }
+
+  async startBroker({ broker }: Params<"startBroker">): Promise<void> {
+    this.#requireBroker(broker);
+    if (this.#brokers.has(broker)) throw new Error(`broker ${broker} is running`);
+    await this.#startBrokers([broker]);
+  }
+
+  async advanceClock({ ms }: Params<"advanceClock">): Promise<void> {
+    this.#requireBroker(0);
     this.#clock.skip(ms);
-    for (const { broker, maintainLogs } of this.#nodes) {
+    for (const { internals: { broker, maintainLogs } } of this.#brokers.values()) {
       // After a jump of the wall clock, a broker does nothing until it has renewed its session.
       await broker.session.confirm();
+      // Compaction leaves the active segment alone, which only a later record would end.
+      for (const partition of [...broker.partitions.all()]) {
+        if (!broker.topics.get(partition.topic)?.settings["cleanup.policy"].includes("compact")) continue;
+        const log = await partition.log("background");
+        if (typeof log !== "number") await log.roll();
+      }
       await maintainLogs();
     }
   }
 
-  /** Stops the brokers, which closes their files. */
-  async stop(): Promise<void> {
-    await Promise.allSettled(this.#running.map((broker) => broker.stop()));
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#wipe();
   }
 
-  async #startBroker(nodeId: number, settings: Settings): Promise<string> {
-    const resolved = resolveSettings({
-      flags: { "data": [this.dataFolder], "node-id": [`${nodeId}`] },
-      set: Object.entries({ ...DEFAULTS, ...settings }).map(([name, value]) => `${name}=${value}`),
-      environment: {},
-      file: null,
-    });
-    if ("problems" in resolved) throw new Error(resolved.problems.join("; ").replaceAll("--set ", "setting "));
-    const instruments: Instruments = {
-      coordinatorClock: this.#clock,
-      wrap: (handler, broker) => refusingWrites(handler, broker, this.#refusals),
-      attach: (internals) => void this.#nodes.push(internals),
-    };
-    const running = await startBroker(resolved.config, this.logger.with({ nodeId }), {
-      instruments,
-      disk: unsyncedDisk(nodeId),
-      clock: { ...systemClock, wallMs: this.#clock.wallMs },
-    });
-    this.#running.push(running);
-    this.#registryUrl ??= startRegistry(running, resolved, this.logger)?.url;
-    const [{ advertisedHost, advertisedPort }] = this.#nodes[nodeId].broker.listeners;
-    this.logger.info("kaas broker started", { nodeId, port: advertisedPort });
-    return `${advertisedHost}:${advertisedPort}`;
+  get #started(): Params<"start"> {
+    if (this.#initial === null) throw new Error("the first call must be start");
+    return this.#initial;
   }
 
-  /** Waits until the condition holds on all brokers. */
+  get #nodeIds(): number[] {
+    return Array.from({ length: this.#started.brokers }, (_, nodeId) => nodeId);
+  }
+
+  get #any(): Broker {
+    const nodeId = this.#nodeIds.find((one) => this.#brokers.has(one));
+    if (nodeId === undefined) throw new Error("no broker is running");
+    return this.#running(nodeId).internals.broker;
+  }
+
+  #requireBroker(nodeId: number): void {
+    if (nodeId >= this.#started.brokers) throw new Error(`there is no broker ${nodeId}`);
+  }
+
+  #running(nodeId: number): TestBroker {
+    this.#requireBroker(nodeId);
+    const broker = this.#brokers.get(nodeId);
+    if (broker === undefined) throw new Error(`broker ${nodeId} is not running`);
+    return broker;
+  }
+
+  /** Brings an empty folder to the state in which each test starts. */
+  async #begin(): Promise<void> {
+    const [first, ...others] = this.#nodeIds;
+    await this.#startBrokers([first]);
+    await this.#startBrokers(others);
+    await settleAll((this.#fixtures?.topics ?? this.#started.topics).map((topic) => this.createTopic(topic)));
+    await this.#fixtures?.load(this.#any.listeners[0]);
+  }
+
+  async #wipe(): Promise<void> {
+    const brokers = [...this.#brokers.values()];
+    this.#brokers.clear();
+    await Promise.all([
+      ...brokers.map((broker) => broker.crash()),
+      ...Array.from(this.#machines, (machine) => machine.switchOff()),
+      this.#serveRegistry(),
+    ]);
+    this.#machines.clear();
+    this.#locks.clear();
+    this.#faults.clear();
+    this.#clock = new SkippingClock();
+    await rm(this.#dataFolder, REMOVAL);
+  }
+
+  async #startBrokers(nodeIds: readonly number[]): Promise<void> {
+    await settleAll(nodeIds.map(async (nodeId) => {
+      const machine = new Machine(this.#clock, this.#locks);
+      this.#machines.add(machine);
+      const broker = await TestBroker.start({
+        nodeId,
+        dataFolder: this.#dataFolder,
+        settings: this.#started.settings,
+        ports: this.#ports.get(nodeId),
+        machine,
+        faults: this.#faults,
+        logger: this.options.logger.with({ nodeId }),
+      });
+      this.#brokers.set(nodeId, broker);
+      this.#ports.set(nodeId, broker.ports);
+    }));
+    await this.#until("the brokers to form a cluster", ({ cluster }) => nodeIds.every((one) => cluster.isAlive(one)));
+    await this.#serveRegistry();
+  }
+
+  async #takeDown(nodeIds: readonly number[], how: (broker: TestBroker) => Promise<void>): Promise<void> {
+    const brokers = nodeIds.map((nodeId) => this.#running(nodeId));
+    for (const nodeId of nodeIds) this.#brokers.delete(nodeId);
+    await settleAll([...brokers.map(how), this.#serveRegistry()]);
+  }
+
+  /** Keeps the registry at its address, on any broker that runs. */
+  async #serveRegistry(): Promise<void> {
+    const running = [...this.#brokers.values()];
+    if (this.#registry !== null && running.includes(this.#registry.host)) return;
+    await this.#registry?.endpoint.stop();
+    const endpoint = running.at(0)?.startRegistry(Number(URL.parse(this.#registryUrl)?.port) || undefined);
+    this.#registry = endpoint ? { endpoint, host: running[0] } : null;
+    this.#registryUrl ||= endpoint?.url ?? "";
+  }
+
+  /** Waits until the condition holds on all running brokers. */
   async #until(what: string, condition: (broker: Broker) => boolean): Promise<void> {
-    const holds = () => this.#nodes.every(({ broker }) => condition(broker));
-    if (!await until(systemClock, holds, { intervalMs: POLL_MS, timeoutMs: WAIT_MS })) {
-      throw new Error(`timed out waiting for ${what}`);
-    }
+    const holds = () => this.#brokers.values().every(({ internals }) => condition(internals.broker));
+    if (!await until(systemClock, holds, WAITING)) throw new Error(`timed out waiting for ${what}`);
   }
-}
-
-/** Returns the options. Throws for an unknown option, which a test would otherwise silently run without. */
-function only<Options extends object>(options: Options, ...names: (keyof Options & string)[]): Options {
-  const expected = `expected { ${names.join(", ")} }`;
-  if (typeof options !== "object") throw new Error(expected);
-  for (const name in options) if (!names.includes(name)) throw new Error(`unknown option ${name}, ${expected}`);
-  return options;
-}
-
-/** Nothing is made durable, since the folder goes with the process. */
-function unsyncedDisk(nodeId: number): Disk {
-  const sync = () => Promise.resolve();
-  return {
-    ...realDisk,
-    writerId: `${nodeId}`.padStart(realDisk.writerId.length, "0"),
-    open: async (...args) => Object.assign(await realDisk.open(...args), { sync }),
-    syncFolder: sync,
-  };
 }

@@ -7,7 +7,7 @@
 
 import { cpSync } from "node:fs";
 import root from "../../package.json" with { type: "json" };
-import { bundle, deno, runtimeFlags } from "../build/bundle.ts";
+import { bundle, runtimeFlags } from "../build/bundle.ts";
 
 /** Where the root's package.json expects the contents. */
 export const [PREPARED_FOLDER] = root.files;
@@ -15,8 +15,6 @@ export const [PREPARED_FOLDER] = root.files;
 /** @param folder inside the checkout, or the source maps would name its place on this machine */
 export async function writeContents(folder: string): Promise<void> {
   await bundle(`${folder}/dist/kaas`);
-  // A bundle of its own, so that the command contains no code that injects faults.
-  deno("bundle", "--quiet", "--code-splitting", "--outdir", `${folder}/dist/testing`, "cli/test_cluster/serve.ts");
   cpSync("deploy/npm/package", folder, { recursive: true });
   cpSync("deploy/npm/examples", `${folder}/examples`, { recursive: true });
   cpSync("LICENSE", `${folder}/LICENSE`);

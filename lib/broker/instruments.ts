@@ -1,6 +1,6 @@
 /**
- * Hooks for a program that embeds a broker. Only the npm package's test cluster uses them; no flag, setting or request
- * leads here, and the code that injects faults is not in the executable.
+ * Hooks for a program that embeds a broker. Only `kaas test-broker` uses them. No flag, setting or request of an ordinary
+ * broker leads here.
  */
 
 import type { Clock } from "../base/clock.ts";
@@ -14,13 +14,15 @@ export interface BrokerInternals {
   readonly connections: ReadonlySet<Connection>;
   /** Runs retention and compaction now. */
   maintainLogs(): Promise<void>;
+  /** Closes the listeners and all connections, as the end of the process would. */
+  closeSockets(): void;
 }
 
 export interface Instruments {
   /** The clock of groups and transactions. Unlike the broker's own, it can skip ahead without ending any lease. */
   readonly coordinatorClock: Clock;
-  /** Returns the handler to use in place of `handler`. */
-  wrap(handler: AnyHandler, broker: Broker): AnyHandler;
+  /** Returns the handlers to use in place of the broker's own. */
+  wrap(handlers: readonly AnyHandler[], broker: Broker): AnyHandler[];
   /** Called before the broker accepts connections. */
   attach(internals: BrokerInternals): void;
 }

@@ -43,8 +43,8 @@ export function createSocketServer(
   const { guardedDisk, membership, authentication, counters, requests, reportLimit, metricExport, usage, instruments } =
     options;
   const { nodeId, clock, logger, config, quotas, memory, yielder } = broker;
-  const handlers = handlersOf(broker).map((handler) => instruments?.wrap(handler, broker) ?? handler);
-  const dispatcher = new Dispatcher(handlers, logger, {
+  const handlers = handlersOf(broker);
+  const dispatcher = new Dispatcher(instruments?.wrap(handlers, broker) ?? handlers, logger, {
     clock,
     memory,
     yielder,

@@ -1,7 +1,7 @@
 /** Implements `kaas schemas`. */
 
 import { extname } from "node:path";
-import { RegistryClient, restPath } from "../../../lib/admin/schemas/client.ts";
+import { RegistryClient, restPath, SCHEMA_TYPES } from "../../../lib/admin/schemas/client.ts";
 import { copyRegistry } from "../../../lib/admin/schemas/copy_registry.ts";
 import { differenceLines, readableText } from "../../../lib/admin/schemas/differences.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
@@ -21,7 +21,6 @@ type Options<Own> = ConnectedOptions & Readonly<Own>;
 type FileOptions = Options<{ subject: string; file: string; type?: string; reference?: Reference[]; normalize?: true }>;
 
 const MAX_EXPORTED_MIB = 128;
-const TYPES: Readonly<Record<string, string>> = { ".avsc": "avro", ".proto": "protobuf", ".json": "json" };
 
 export async function list(context: CommandContext, prefix: string | undefined, options: Options<{ deleted?: true }>) {
   const all = await withRegistry(
@@ -211,7 +210,7 @@ function withRegistry<T>(
 }
 
 async function submit<T>(context: CommandContext, options: FileOptions, path: string): Promise<T> {
-  const { file, type = TYPES[extname(file).toLowerCase()], reference: references } = options;
+  const { file, type = SCHEMA_TYPES[extname(file).toLowerCase()], reference: references } = options;
   if (type === undefined) {
     throw new UsageError([`--type: needed, since ${file} does not end in .avsc, .proto or .json`]);
   }

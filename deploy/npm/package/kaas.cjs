@@ -3,11 +3,11 @@
 
 const { constants } = require("node:os");
 const process = require("node:process");
-const { spawnDeno } = require("./runtime.cjs");
+const { spawnKaas } = require("./runtime.cjs");
 
 process.env.KAAS_PARENT_PID = String(process.pid);
 
-const child = spawnDeno("kaas/main.js", process.argv.slice(2), { stdio: "inherit" });
+const child = spawnKaas(process.argv.slice(2), { stdio: "inherit" });
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) {
   // On Windows the child gets Ctrl-C from the console, and any kill would end it at once.
   process.on(signal, () => process.platform === "win32" || child.kill(signal));

@@ -1,22 +1,41 @@
 // kaas/testing; see testing.d.cts. It is CommonJS because every test runner can load that, and uses no timers because
 // tests fake them.
 
-const { mkdtempSync, rmSync } = require("node:fs");
-const { tmpdir } = require("node:os");
-const { join } = require("node:path");
+const { rmSync } = require("node:fs");
 const process = require("node:process");
 const { createInterface } = require("node:readline");
-const { spawnDeno } = require("./runtime.cjs");
+const { spawnKaas } = require("./runtime.cjs");
 
-const METHODS = ["createTopic", "refuseWrites", "acceptWrites", "dropConnections", "movePartition", "advanceClock"];
+const whole = (params) => params;
+// Test runners pass their context to a hook, as in `afterEach(kaas.reset)`.
+const none = () => ({});
+const ofBroker = (broker) => ({ broker });
+const ofPartition = (topic, partition, to) => ({ topic, partition, to });
+/** For each call of `kaas test-broker`, how arguments become its parameters. */
+const METHODS = {
+  reset: none,
+  keep: none,
+  createTopic: whole,
+  addFault: whole,
+  clearFaults: none,
+  refuseWrites: whole,
+  acceptWrites: none,
+  dropConnections: none,
+  leaderOf: ofPartition,
+  movePartition: ofPartition,
+  stopBroker: ofBroker,
+  crashBroker: ofBroker,
+  startBroker: ofBroker,
+  advanceClock: (ms) => ({ ms }),
+};
 const MAX_LOG_LENGTH = 1 << 20;
 
 /** The process that runs the brokers. */
 class ClusterProcess {
-  dataFolder = mkdtempSync(join(tmpdir(), "kaas-"));
+  dataFolder = "";
   log = "";
   // Windows would kill an attached process together with the tests, before that process has removed its folder.
-  #child = spawnDeno("testing/serve.js", [this.dataFolder], {
+  #child = spawnKaas(["test-broker", "--verbose"], {
     stdio: "pipe",
     windowsHide: true,
     detached: process.platform === "win32",
@@ -37,20 +56,21 @@ class ClusterProcess {
       const error = this.#isStopped ? "stopped" : `ended unexpectedly:\n${this.log}`;
       this.#isStopped = true;
       for (const id of this.#calls.keys()) this.#settle({ id, error });
-      rmSync(this.dataFolder, { recursive: true, force: true, maxRetries: 5 });
+      // A process that was killed has left its folder.
+      if (this.dataFolder) rmSync(this.dataFolder, { recursive: true, force: true, maxRetries: 5 });
     });
   }
 
-  async call(method, args) {
+  async call(method, params) {
     if (this.#isStopped) throw new Error("kaas: stopped");
     const id = this.#nextId++;
     const { result, error } = await new Promise((resolve) => {
-      this.#child.stdin.write(`${JSON.stringify({ id, method, args })}\n`);
+      this.#child.stdin.write(`${JSON.stringify({ id, method, params })}\n`);
       this.#calls.set(id, resolve);
       this.#holdWhileAwaited();
     });
     if (error !== undefined) throw new Error(`kaas: ${error}`);
-    return result;
+    return result ?? undefined;
   }
 
   stop() {
@@ -84,13 +104,15 @@ exports.startKaas = async function startKaas({ signal, ...options } = {}) {
   };
   signal?.addEventListener("abort", stop);
   try {
-    const { brokers, registryUrl } = await cluster.call("start", [options]);
+    const started = await cluster.call("start", options);
+    cluster.dataFolder = started.dataFolder;
+    const methods = Object.entries(METHODS).map(([method, paramsOf]) => [
+      method,
+      (...args) => cluster.call(method, paramsOf(...args)),
+    ]);
     return {
-      brokers,
-      bootstrap: brokers.join(),
-      registryUrl,
-      dataFolder: cluster.dataFolder,
-      ...Object.fromEntries(METHODS.map((method) => [method, (...args) => cluster.call(method, args)])),
+      ...started,
+      ...Object.fromEntries(methods),
       logs: () => cluster.log,
       stop,
       [Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose")]: stop,

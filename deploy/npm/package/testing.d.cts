@@ -17,6 +17,8 @@ export interface KaasOptions {
   readonly brokers?: number;
   /** Broker settings. */
   readonly settings?: Settings;
+  /** A folder with `topics.json`, `TOPIC.jsonl` and `schemas/SUBJECT.avsc` (or `.proto`, `.json`). */
+  readonly fixtures?: string;
   /** Stops the brokers when it is aborted. */
   readonly signal?: AbortSignal;
 }
@@ -26,6 +28,25 @@ export interface RefusalOptions {
   readonly topic?: string;
   /** Any of Kafka's error names. Default: `NOT_ENOUGH_REPLICAS`, which clients retry. */
   readonly error?: string;
+}
+
+/** Which requests of clients go wrong, and how. What is left out matches all requests. */
+export interface Fault {
+  /** Kafka's name, such as `Produce`, `Fetch` or `OffsetCommit`. */
+  readonly api?: string;
+  readonly topic?: string;
+  /** The node id of the broker that gets the request. */
+  readonly broker?: number;
+  /** How many requests. Default: all, until `clearFaults` or `reset`. */
+  readonly times?: number;
+  /** Any of Kafka's error names. The request then has no effect, unless `applied` is set. */
+  readonly error?: string;
+  /** Carries the request out, and reports the error all the same. */
+  readonly applied?: boolean;
+  /** Holds the response back. */
+  readonly delayMs?: number;
+  /** Carries the request out, and closes the connection in place of the response. */
+  readonly loseResponse?: boolean;
 }
 
 /** A running cluster. Each method resolves when it has taken effect. */
@@ -38,13 +59,27 @@ export interface Kaas extends AsyncDisposable {
   readonly registryUrl: string;
   /** The temporary folder that holds the data. */
   readonly dataFolder: string;
+  /** Returns to the state after the start, at the same addresses. */
+  reset(): Promise<void>;
+  /** Copies the data into a folder that stays, and returns the command that opens it in the console. */
+  keep(): Promise<{ dataFolder: string; command: string }>;
   createTopic(topic: string | TopicOptions): Promise<void>;
+  addFault(fault: Fault): Promise<void>;
+  clearFaults(): Promise<void>;
   /** Answers producers with an error and does not store their records, until {@link acceptWrites}. */
   refuseWrites(options?: RefusalOptions): Promise<void>;
-  /** Ends all refusals. */
+  /** Ends all faults of `Produce`. */
   acceptWrites(): Promise<void>;
   /** Closes all connections without answering the requests in flight. Clients can connect again at once. */
   dropConnections(): Promise<void>;
+  /** Returns the node id of the leader of a partition (default: 0). Waits for a failover. */
+  leaderOf(topic: string, partition?: number): Promise<number>;
+  /** Shuts a broker (default: 0) down, which hands its partitions to the others. */
+  stopBroker(broker?: number): Promise<void>;
+  /** Ends a broker (default: 0) as SIGKILL would. The others take over about a second later. */
+  crashBroker(broker?: number): Promise<void>;
+  /** Starts a stopped or crashed broker (default: 0) at its former address. */
+  startBroker(broker?: number): Promise<void>;
   /**
    * Gives a partition (default: 0) to the broker `to` (default: the next one), and returns that broker's node id. Needs
    * at least two brokers.

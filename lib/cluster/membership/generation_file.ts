@@ -1,4 +1,4 @@
-/** `DATA/__cluster/generation.json`, which only a restore writes. See `lib/backup/generation.ts`. */
+/** `DATA/__cluster/generation.json`, which only a restore, or the reset of a test broker, writes. See `lib/backup/generation.ts`. */
 
 import * as z from "zod";
 import type { ReadOnlyDisk } from "../../volume/disk/disk.ts";
@@ -36,5 +36,5 @@ export const SCHEMA_ID_JUMP = 1_000_000;
  * the same generation number. Adding the first leader epoch, which derives from the clock, separates their IDs.
  */
 export function skippedSchemaIds({ number, firstLeaderEpoch }: Generation): number {
-  return number * SCHEMA_ID_JUMP + firstLeaderEpoch;
+  return number === 0 ? 0 : number * SCHEMA_ID_JUMP + firstLeaderEpoch;
 }

@@ -113,13 +113,18 @@ export class Authorizer {
   }
 }
 
+/** What decides an {@link Access}. */
+export type AccessPolicy = Pick<Authorizer, "mode" | "version" | "table" | "granted"> & {
+  readonly audit: Pick<Audit, "changed" | "denied" | "deniedAgain">;
+};
+
 /** What one caller may do. For the cluster, the resource name can be left out. */
 export class Access {
   /** The permission that was last denied, in words. */
   lacked: string | null = null;
   #denials = 0;
 
-  constructor(private readonly authorizer: Authorizer, readonly caller: Caller, private readonly api: string) {}
+  constructor(private readonly authorizer: AccessPolicy, readonly caller: Caller, private readonly api: string) {}
 
   /** Rises whenever the ACLs change. */
   get version(): number {

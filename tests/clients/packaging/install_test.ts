@@ -89,6 +89,7 @@ const AFTERWARDS: readonly Use[] = [
   "kaas acls list --data data",
   "kaas acls test ann --topic t --read --data data",
   "kaas acls remove ann --topic t --read --yes --data data",
+  `echo '{"method":"start"}' | kaas test-broker | grep bootstrap`,
   "kaas inspect-partition t/0 --data data --verify",
   "kaas dump-segment data/t/0/*.log --records",
   "kaas repair --data data",

@@ -43,10 +43,6 @@ Deno.test("The npm package installs and runs", { ignore: runners === null }, asy
     await project.says(`cp "${import.meta.dirname}/testing_cases.cjs" .; KAAS_UNKNOWN=1 node --test testing_cases.cjs`);
   });
 
-  await t.step("only kaas/testing contains fault injection code", async () => {
-    assert.equal(await project.says("cd node_modules/kaas/dist; grep -rl refuseWrites ."), "./testing/serve.js\n");
-  });
-
   await t.step("npx kaas runs a broker and its commands", (t) => commandLine(t, project));
   await t.step("the Testcontainers scripts start a broker that accepts records", () => testcontainers(project));
 });

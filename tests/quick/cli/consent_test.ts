@@ -25,6 +25,7 @@ const ROWS = {
   "produce": KEEPS,
   "consume": KEEPS,
   "completion": KEEPS,
+  "test-broker": KEEPS,
   "clients": KEEPS,
   "topics list": KEEPS,
   "topics describe": KEEPS,

@@ -162,8 +162,6 @@ const code = ["lib", "cli"].flatMap(sourceFiles);
 
 function mayImport(path: string, target: string): boolean {
   if (path.startsWith(pages)) return target.startsWith(pages) || typesForPages.includes(target);
-  // The npm package's declarations are the contract that the test cluster implements.
-  if (target.endsWith(".d.cts")) return path.startsWith("cli/test_cluster/");
   // A migration uses the present code, and is called from the step of storage that meets the old files.
   const both = [path, target];
   if (both.every((one) => one.startsWith("lib/storage/")) && both.some((one) => one.includes("/migrations/"))) {

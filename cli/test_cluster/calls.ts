@@ -1,0 +1,88 @@
+/** The calls of `kaas test-broker`. An unknown name is refused, since a test would otherwise silently run without it. */
+
+import * as z from "zod";
+import { ErrorCode } from "../../lib/base/errors.ts";
+
+const settings = z.record(z.string(), z.union([z.string(), z.number(), z.boolean()]));
+const count = z.int("must be a positive integer").positive("must be a positive integer");
+const index = z.int("must be a whole number, at least 0").nonnegative("must be a whole number, at least 0");
+const errorName = z.string().refine((name) => name !== "NONE" && Object.hasOwn(ErrorCode, name), {
+  error: ({ input }) => `is ${input}, which is not the name of a Kafka error`,
+});
+
+const topic = z.preprocess(
+  (given) => typeof given === "string" ? { name: given } : given,
+  options({ name: z.string(), partitions: count.optional(), config: settings.default({}) }),
+);
+export const topicList = z.array(topic);
+const partition = { topic: z.string(), partition: index.default(0) };
+const ofBroker = options({ broker: index.default(0) });
+const nothing = options({});
+
+const PARAMS = {
+  start: options({
+    brokers: count.max(32).default(1),
+    topics: topicList.default([]),
+    settings: settings.default({}),
+    fixtures: z.string().optional(),
+  }),
+  reset: nothing,
+  keep: nothing,
+  logs: nothing,
+  createTopic: topic,
+  addFault: options({
+    api: z.string().optional(),
+    topic: z.string().optional(),
+    broker: index.optional(),
+    times: count.optional(),
+    error: errorName.optional(),
+    applied: z.boolean().default(false),
+    delayMs: index.default(0),
+    loseResponse: z.boolean().default(false),
+  }),
+  clearFaults: nothing,
+  refuseWrites: options({ topic: z.string().optional(), error: errorName.default("NOT_ENOUGH_REPLICAS") }),
+  acceptWrites: nothing,
+  dropConnections: nothing,
+  leaderOf: options(partition),
+  movePartition: options({ ...partition, to: index.optional() }),
+  stopBroker: ofBroker,
+  crashBroker: ofBroker,
+  startBroker: ofBroker,
+  advanceClock: options({ ms: index }),
+};
+
+export type Method = keyof typeof PARAMS;
+export type Params<Name extends Method> = z.output<(typeof PARAMS)[Name]>;
+export type Call = { [Name in Method]: { readonly method: Name; readonly params: Params<Name> } }[Method];
+
+/** Null counts as absent, since that is how most languages write an omitted argument. */
+function options<Shape extends z.ZodRawShape>(shape: Shape) {
+  const expected = `expected { ${Object.keys(shape).join(", ")} }`;
+  const object = z.strictObject(shape, {
+    error: (issue) => issue.code === "unrecognized_keys" ? `unknown option ${issue.keys}, ${expected}` : expected,
+  });
+  return z.preprocess((given) => {
+    if (typeof given !== "object" || given === null || Array.isArray(given)) return given;
+    return Object.fromEntries(Object.entries(given).filter(([, value]) => value !== null));
+  }, object);
+}
+
+const envelope = options({ id: z.unknown().optional(), method: z.string(), params: z.unknown().optional() });
+
+/** @throws {Error} */
+export function parseCall(json: unknown): Call {
+  const { method, params = {} } = parsed("the call", envelope, json);
+  if (!Object.hasOwn(PARAMS, method)) {
+    throw new Error(`unknown method ${method}, expected one of ${Object.keys(PARAMS).join(", ")}`);
+  }
+  return { method, params: parsed(method, PARAMS[method as Method] as z.ZodType, params) } as Call;
+}
+
+/** @throws {Error} naming `what`, and the place in it */
+export function parsed<T>(what: string, schema: z.ZodType<T>, json: unknown): T {
+  const { data, error } = schema.safeParse(json);
+  if (error === undefined) return data;
+  const [{ path, message }] = error.issues;
+  throw new Error([what, z.core.toDotPath(path), message].filter(Boolean).join(": "));
+}

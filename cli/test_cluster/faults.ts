@@ -1,0 +1,161 @@
+/**
+ * Applies the rules of `addFault` to clients' requests.
+ *
+ * Every handler already knows how to refuse a request, whole or for single topics, without doing anything: that is how it
+ * answers a client that lacks permissions. So an error is a denial, whose code is then replaced. The same checks of
+ * permissions tell which topics a request is about. No API needs code of its own here.
+ */
+
+import { sleep, systemClock } from "../../lib/base/clock.ts";
+import { ErrorCode } from "../../lib/base/errors.ts";
+import type { Broker } from "../../lib/broker/handlers/shared/served_broker.ts";
+import {
+  type AnyHandler,
+  CloseConnection,
+  DeferredReply,
+  deferReply,
+  type Reply,
+  ReplyWithRelease,
+  type RequestContext,
+} from "../../lib/network/server/handler.ts";
+import { operationBits } from "../../lib/security/authorization/acl.ts";
+import { Access, type AccessPolicy, type Caller } from "../../lib/security/authorization/authorizer.ts";
+import type { Params } from "./calls.ts";
+import { type Part, withError, withoutDenials } from "./error_codes.ts";
+
+export type Fault = Params<"addFault">;
+
+/** A fault, and how many more requests it may hit. */
+interface Rule extends Fault {
+  left: number;
+}
+
+/** A request, and the rule that has hit it, if any. */
+interface Attempt {
+  readonly rules: readonly Rule[];
+  hit?: Rule | undefined;
+}
+
+export class Faults {
+  #rules: Rule[] = [];
+  /** Rises with each change of the rules, so that a fetch session checks its topics again. */
+  #version = 0;
+  readonly #apis = new Set<string>();
+  readonly #attempts = new WeakMap<Caller, Attempt>();
+
+  /** @throws {Error} if the rule could never have an effect */
+  add(fault: Fault): void {
+    const { api, error, applied, delayMs, loseResponse } = fault;
+    if (api !== undefined && !this.#apis.has(api)) {
+      throw new Error(`unknown api ${api}, expected one of ${[...this.#apis].sort().join(", ")}`);
+    }
+    if (error === undefined && delayMs === 0 && !loseResponse) throw new Error("give error, delayMs or loseResponse");
+    if (error !== undefined && api === undefined) throw new Error("an error needs an api, such as Produce");
+    if (error !== undefined && loseResponse) throw new Error("a lost response has no error");
+    if (applied && error === undefined) throw new Error("applied needs an error");
+    // The latest rule comes first.
+    this.#rules.unshift({ ...fault, left: fault.times ?? Infinity });
+    this.#version++;
+  }
+
+  /** Removes all rules, or those for one API. */
+  clear(api?: string): void {
+    this.#rules = this.#rules.filter((rule) => api !== undefined && rule.api !== api);
+    this.#version++;
+  }
+
+  /** Returns the handlers to use in place of a broker's own. */
+  wrap(handlers: readonly AnyHandler[], broker: Broker): AnyHandler[] {
+    const { authorizer } = broker;
+    authorizer.accessOf = (caller, api) => new Access(this.#policyFor(caller, authorizer), caller, api);
+    return handlers.map((handler) => {
+      if (handler.betweenBrokers) return handler;
+      const api = handler.request.name.replace(/Request$/, "");
+      this.#apis.add(api);
+      const handle: AnyHandler["handle"] = (request, context) => {
+        const rules = context.principal.isBroker
+          ? []
+          : this.#rules.filter((rule) =>
+            rule.left > 0 && (rule.api ?? api) === api && (rule.broker ?? broker.nodeId) === broker.nodeId
+          );
+        if (rules.length === 0) return handler.handle(request, context);
+        const attempt: Attempt = { rules };
+        this.#attempts.set(context, attempt);
+        // A rule for a topic has to wait until the handler asks about that topic.
+        if (rules[0].topic === undefined) hit(attempt, rules[0]);
+        // Until the handler has returned, the next request of the connection must wait.
+        return Promise.resolve(handler.handle(request, context)).then((reply) =>
+          deferReply(spoiled(reply, attempt, context, broker))
+        );
+      };
+      return { ...handler, handle };
+    });
+  }
+
+  #policyFor(caller: Caller, real: AccessPolicy): AccessPolicy {
+    const attempt = this.#attempts.get(caller);
+    const { mode, table, audit } = real;
+    const version = () => real.version + this.#version;
+    return {
+      mode,
+      table,
+      audit: attempt ? { changed: audit.changed.bind(audit), denied() {}, deniedAgain() {} } : audit,
+      get version() {
+        return version();
+      },
+      granted(caller, type, name) {
+        const isRefused = attempt !== undefined && refuses(attempt, type === "topic" ? name : undefined);
+        // Some permissions on the cluster stand in for those on topics.
+        const isBypass = type === "cluster" && attempt?.rules.some(({ topic }) => topic !== undefined);
+        const granted = isRefused ? 0 : real.granted(caller, type, name);
+        return isBypass ? granted & ~operationBits("Create", "Delete") : granted;
+      },
+    };
+  }
+}
+
+function hit(attempt: Attempt, rule: Rule | undefined): void {
+  if (attempt.hit !== undefined || rule === undefined) return;
+  attempt.hit = rule;
+  rule.left--;
+}
+
+/** Returns whether a check of permissions is to fail. @param topic that of the check, if it is about one */
+function refuses(attempt: Attempt, topic: string | null | undefined): boolean {
+  const isMeant = (rule: Rule) => rule.topic === undefined || rule.topic === topic;
+  // A request that names several topics gets the first rule that fits one of them.
+  if (typeof topic === "string") hit(attempt, attempt.rules.find((rule) => rule.left > 0 && isMeant(rule)));
+  const rule = attempt.hit;
+  return rule !== undefined && rule.error !== undefined && !rule.applied && isMeant(rule);
+}
+
+/** Waits for a reply, and does to it what the rule says. */
+async function spoiled(
+  reply: Reply<Part>,
+  attempt: Attempt,
+  { signal }: RequestContext,
+  { topics }: Broker,
+): Promise<Reply<Part>> {
+  while (reply instanceof DeferredReply) reply = await reply.reply;
+  hit(attempt, attempt.rules.find(({ topic, left }) => topic === undefined && left > 0));
+  const rule = attempt.hit;
+  if (rule === undefined) return reply;
+  if (rule.delayMs > 0) await sleep(systemClock, rule.delayMs, signal).catch(() => {});
+  if (rule.loseResponse) {
+    if (reply instanceof ReplyWithRelease) reply.release();
+    throw new CloseConnection("the test has asked for a lost response");
+  }
+  if (reply === null || rule.error === undefined) return reply;
+  const errorCode = ErrorCode[rule.error as keyof typeof ErrorCode];
+  const isOfTopic = (part: Part) =>
+    [part.name, part.topic, part.topicName, topics.getById(`${part.topicId}`)?.name].includes(rule.topic);
+  const spoil = (response: Part): Part => {
+    const isAll = rule.topic === undefined;
+    const copy = rule.applied
+      ? withError(response, errorCode, isAll ? null : isOfTopic)
+      : withoutDenials(response, errorCode);
+    // Some requests need no permission.
+    return copy === response && isAll ? withError(response, errorCode, null) : copy;
+  };
+  return reply instanceof ReplyWithRelease ? new ReplyWithRelease(spoil(reply.response), reply.release) : spoil(reply);
+}
