@@ -8,29 +8,24 @@ export type Part = Readonly<Record<string, unknown>>;
 /** Most APIs call it `errorCode`. */
 const CODE = /^(partition|acknowledge)?errorCode$/i;
 
-/** Returns a response that has `errorCode` in place of each denial; the same object if there is none. */
-export function withoutDenials(part: Part, errorCode: number): Part {
-  const denied = codesOf(part).filter((name) => errorName(part[name] as number).endsWith("_AUTHORIZATION_FAILED"));
-  return withCodes(mapChildren(part, (child) => withoutDenials(child, errorCode)), denied, errorCode);
-}
-
 /**
- * Returns a response that has `errorCode` at its lowest level, such as in each partition.
+ * Returns a response with `errorCode` in it; the same object if there is no place for that.
  * @param isMeant selects the parts to change, with all that is in them; null for the whole response
+ * @param places in place of each denial, or at the lowest level, such as in each partition
  */
-export function withError(part: Part, errorCode: number, isMeant: ((part: Part) => boolean) | null): Part {
+export function withError(
+  part: Part,
+  errorCode: number,
+  isMeant: ((part: Part) => boolean) | null,
+  places: "denied" | "lowest",
+): Part {
   const below = isMeant?.(part) ? null : isMeant;
-  const copy = mapChildren(part, (child) => withError(child, errorCode, below));
-  return copy !== part || below !== null ? copy : withCodes(part, codesOf(part), errorCode);
-}
-
-function codesOf(part: Part): string[] {
-  return Object.keys(part).filter((name) => CODE.test(name));
-}
-
-function withCodes(part: Part, names: readonly string[], errorCode: number): Part {
-  if (names.length === 0) return part;
-  return { ...part, errorMessage: null, ...Object.fromEntries(names.map((name) => [name, errorCode])) };
+  const copy = mapChildren(part, (child) => withError(child, errorCode, below, places));
+  const isPlace = (name: string) =>
+    places === "lowest" ? copy === part : errorName(part[name] as number).endsWith("_AUTHORIZATION_FAILED");
+  const names = below === null ? Object.keys(part).filter((name) => CODE.test(name) && isPlace(name)) : [];
+  if (names.length === 0) return copy;
+  return { ...copy, errorMessage: null, ...Object.fromEntries(names.map((name) => [name, errorCode])) };
 }
 
 /** Returns the same object if `change` has changed none of its structs. */

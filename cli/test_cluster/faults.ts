@@ -21,7 +21,7 @@ import {
 import { operationBits } from "../../lib/security/authorization/acl.ts";
 import { Access, type AccessPolicy, type Caller } from "../../lib/security/authorization/authorizer.ts";
 import type { Params } from "./calls.ts";
-import { type Part, withError, withoutDenials } from "./error_codes.ts";
+import { type Part, withError } from "./error_codes.ts";
 
 export type Fault = Params<"addFault">;
 
@@ -30,10 +30,10 @@ interface Rule extends Fault {
   left: number;
 }
 
-/** A request, and the rule that has hit it, if any. */
+/** A request, the rules that may hit it, and those that have. Each topic in it is hit by the latest rule that fits. */
 interface Attempt {
   readonly rules: readonly Rule[];
-  hit?: Rule | undefined;
+  readonly hits: Set<Rule>;
 }
 
 export class Faults {
@@ -79,10 +79,10 @@ export class Faults {
             rule.left > 0 && (rule.api ?? api) === api && (rule.broker ?? broker.nodeId) === broker.nodeId
           );
         if (rules.length === 0) return handler.handle(request, context);
-        const attempt: Attempt = { rules };
+        const attempt: Attempt = { rules, hits: new Set() };
         this.#attempts.set(context, attempt);
         // A rule for a topic has to wait until the handler asks about that topic.
-        if (rules[0].topic === undefined) hit(attempt, rules[0]);
+        if (rules[0].topic === undefined) hit(attempt, undefined);
         // Until the handler has returned, the next request of the connection must wait.
         return Promise.resolve(handler.handle(request, context)).then((reply) =>
           deferReply(spoiled(reply, attempt, context, broker))
@@ -104,7 +104,8 @@ export class Faults {
         return version();
       },
       granted(caller, type, name) {
-        const isRefused = attempt !== undefined && refuses(attempt, type === "topic" ? name : undefined);
+        const rule = attempt && (type === "topic" && name !== null ? hit(attempt, name) : wholeHit(attempt));
+        const isRefused = rule?.error !== undefined && !rule.applied;
         // Some permissions on the cluster stand in for those on topics.
         const isBypass = type === "cluster" && attempt?.rules.some(({ topic }) => topic !== undefined);
         const granted = isRefused ? 0 : real.granted(caller, type, name);
@@ -114,22 +115,20 @@ export class Faults {
   }
 }
 
-function hit(attempt: Attempt, rule: Rule | undefined): void {
-  if (attempt.hit !== undefined || rule === undefined) return;
-  attempt.hit = rule;
+/** Returns the rule for a topic of a request, or without a topic for the whole request. A rule counts each request once. */
+function hit({ rules, hits }: Attempt, topic: string | undefined): Rule | undefined {
+  const rule = rules.find((one) => (one.topic ?? topic) === topic && (one.left > 0 || hits.has(one)));
+  if (rule === undefined || hits.has(rule)) return rule;
+  hits.add(rule);
   rule.left--;
+  return rule;
 }
 
-/** Returns whether a check of permissions is to fail. @param topic that of the check, if it is about one */
-function refuses(attempt: Attempt, topic: string | null | undefined): boolean {
-  const isMeant = (rule: Rule) => rule.topic === undefined || rule.topic === topic;
-  // A request that names several topics gets the first rule that fits one of them.
-  if (typeof topic === "string") hit(attempt, attempt.rules.find((rule) => rule.left > 0 && isMeant(rule)));
-  const rule = attempt.hit;
-  return rule !== undefined && rule.error !== undefined && !rule.applied && isMeant(rule);
+function wholeHit({ hits }: Attempt): Rule | undefined {
+  return hits.values().find(({ topic }) => topic === undefined);
 }
 
-/** Waits for a reply, and does to it what the rule says. */
+/** Waits for a reply, and does to it what the rules say. */
 async function spoiled(
   reply: Reply<Part>,
   attempt: Attempt,
@@ -137,25 +136,24 @@ async function spoiled(
   { topics }: Broker,
 ): Promise<Reply<Part>> {
   while (reply instanceof DeferredReply) reply = await reply.reply;
-  hit(attempt, attempt.rules.find(({ topic, left }) => topic === undefined && left > 0));
-  const rule = attempt.hit;
-  if (rule === undefined) return reply;
-  if (rule.delayMs > 0) await sleep(systemClock, rule.delayMs, signal).catch(() => {});
-  if (rule.loseResponse) {
+  if (attempt.hits.size === 0) hit(attempt, undefined);
+  const hits = attempt.rules.filter((rule) => attempt.hits.has(rule));
+  const delayMs = Math.max(0, ...hits.map(({ delayMs }) => delayMs));
+  if (delayMs > 0) await sleep(systemClock, delayMs, signal).catch(() => {});
+  if (hits.some(({ loseResponse }) => loseResponse)) {
     if (reply instanceof ReplyWithRelease) reply.release();
     throw new CloseConnection("the test has asked for a lost response");
   }
-  if (reply === null || rule.error === undefined) return reply;
-  const errorCode = ErrorCode[rule.error as keyof typeof ErrorCode];
-  const isOfTopic = (part: Part) =>
-    [part.name, part.topic, part.topicName, topics.getById(`${part.topicId}`)?.name].includes(rule.topic);
-  const spoil = (response: Part): Part => {
-    const isAll = rule.topic === undefined;
-    const copy = rule.applied
-      ? withError(response, errorCode, isAll ? null : isOfTopic)
-      : withoutDenials(response, errorCode);
+  if (reply === null) return null;
+  let response = reply instanceof ReplyWithRelease ? reply.response : reply;
+  for (const { topic, error, applied } of hits.filter(({ error }) => error !== undefined)) {
+    const errorCode = ErrorCode[error as keyof typeof ErrorCode];
+    const isOfTopic = (part: Part) =>
+      [part.name, part.topic, part.topicName, topics.getById(`${part.topicId}`)?.name].includes(topic);
+    const isMeant = topic === undefined ? null : isOfTopic;
+    const spoilt = withError(response, errorCode, isMeant, applied ? "lowest" : "denied");
     // Some requests need no permission.
-    return copy === response && isAll ? withError(response, errorCode, null) : copy;
-  };
-  return reply instanceof ReplyWithRelease ? new ReplyWithRelease(spoil(reply.response), reply.release) : spoil(reply);
+    response = spoilt === response && isMeant === null ? withError(response, errorCode, null, "lowest") : spoilt;
+  }
+  return reply instanceof ReplyWithRelease ? new ReplyWithRelease(response, reply.release) : response;
 }

@@ -63,6 +63,8 @@ export const CI_FILES: Readonly<Record<string, number>> = {
   "tests/clients/console/dialogs_test.ts": 25,
   "tests/slow/cli/both_ways_test.ts": 40,
   "tests/slow/security/lockout_test.ts": 5,
+  "tests/slow/test_broker/faults_test.ts": 25,
+  "tests/slow/test_broker/state_test.ts": 30,
   "tests/clients/coordinator/share_groups_test.ts": 32,
   "tests/clients/metrics/prometheus_test.ts": 35,
   "tests/clients/packaging/compose_test.ts": 16,
