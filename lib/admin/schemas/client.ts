@@ -22,7 +22,11 @@ import { referencedSubject } from "../../registry/subjects.ts";
 const PAGE_SIZE = 1000;
 
 /** The type of a schema, by the extension of its file. */
-export const SCHEMA_TYPES: Readonly<Record<string, string>> = { ".avsc": "avro", ".proto": "protobuf", ".json": "json" };
+export const SCHEMA_TYPES: Readonly<Record<string, string>> = {
+  ".avsc": "avro",
+  ".proto": "protobuf",
+  ".json": "json",
+};
 
 /** A tag for paths, which escapes the values. */
 export function restPath(parts: TemplateStringsArray, ...values: (string | number | boolean)[]): string {
