@@ -1,7 +1,6 @@
-/** What the executable and the npm package share: the bundled program and its flags. Runs in the repository's root. */
+/** What the executable and the packages share: the bundled program and its flags. Runs in the repository's root. */
 
 import { rmSync } from "node:fs";
-import { buildWebFiles } from "../../lib/admin/console/build.ts";
 import { BUNDLED_FILES } from "../../lib/admin/console/server/files.ts";
 import { denoFlags } from "./deno_flags.ts";
 import { noticesOf } from "./notices.ts";
@@ -9,6 +8,9 @@ import { trimSourceMaps } from "./trim_source_maps.ts";
 
 /** The flags with which Deno runs a bundle. */
 export const runtimeFlags = ["--no-check", "--no-lock", ...denoFlags];
+
+/** The flags of the npm package and the wheel, where Deno must not take the user's project for its own. */
+export const packageFlags = [...runtimeFlags, "--no-config", "--quiet"];
 
 /** Runs a subcommand of the Deno that runs this script. @throws if it fails */
 export function deno(...args: string[]): void {
@@ -19,6 +21,8 @@ export function deno(...args: string[]): void {
 /** Writes `main.js` and all that it loads into `folder`. Returns the paths of the files that are not modules. */
 export async function bundle(folder: string): Promise<string[]> {
   deno("cache", "--frozen", "main.ts");
+  // This module loads its compiler at once, and on a new machine only the line above has fetched that.
+  const { buildWebFiles } = await import("../../lib/admin/console/build.ts");
   // Inline source maps would be decoded at every start. Linked ones are read only for a stack trace.
   deno("bundle", "--quiet", "--code-splitting", "--sourcemap=linked", "--outdir", folder, "main.ts");
   const maps = trimSourceMaps(folder);

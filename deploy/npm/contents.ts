@@ -7,7 +7,7 @@
 
 import { cpSync } from "node:fs";
 import root from "../../package.json" with { type: "json" };
-import { bundle, runtimeFlags } from "../build/bundle.ts";
+import { bundle, packageFlags } from "../build/bundle.ts";
 
 /** Where the root's package.json expects the contents. */
 export const [PREPARED_FOLDER] = root.files;
@@ -18,9 +18,7 @@ export async function writeContents(folder: string): Promise<void> {
   cpSync("deploy/npm/package", folder, { recursive: true });
   cpSync("deploy/npm/examples", `${folder}/examples`, { recursive: true });
   cpSync("LICENSE", `${folder}/LICENSE`);
-  // Deno must not take the user's project for its own.
-  const denoFlags = [...runtimeFlags, "--no-config", "--quiet"];
   const { files: _files, scripts: _scripts, optionalDependencies: dependencies, ...shared } = root;
-  const manifest = JSON.stringify({ ...shared, dependencies, denoFlags }, null, 2);
+  const manifest = JSON.stringify({ ...shared, dependencies, denoFlags: packageFlags }, null, 2);
   Deno.writeTextFileSync(`${folder}/package.json`, `${manifest.replaceAll(`${PREPARED_FOLDER}/`, "")}\n`);
 }

@@ -115,11 +115,12 @@ Deno.test("Every command has a use that runs from the bundle", () => {
   assert.deepEqual(allCommands().flatMap(pathsOf).filter((path) => !isUsed(path)), []);
 });
 
-Deno.test("npm installs kaas from a git URL", { ignore: !hasTools }, async (t) => {
+Deno.test("npm installs kaas from a git URL, with empty caches", { ignore: !hasTools }, async (t) => {
   using project = new NpmProject();
-  const install = `echo {} >package.json; npm install --prefer-offline --no-audit --no-fund ${await project.gitUrl()}`;
-  // The build takes its packages from this machine's cache. What it has built must do without.
-  await project.says(`${install}; rm -rf origin`, {});
+  const install = `echo {} >package.json; npm install --no-audit --no-fund ${await project.gitUrl()}`;
+  // The build begins with empty caches, as on a new machine. What it has built must do without them.
+  const caches = { DENO_DIR: `${project.folder}/caches/deno`, npm_config_cache: `${project.folder}/caches/npm` };
+  await project.says(`${install}; rm -rf origin caches`, caches);
 
   await t.step("it serves a record and the console", () => project.checkCommand("npx --offline kaas"));
 
