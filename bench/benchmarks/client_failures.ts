@@ -23,6 +23,8 @@ const CLIENTS = [
   "platformatic",
 ];
 const PAUSE_MS = 5000;
+/** The rebalance that follows a rolling restart belongs to it, and begins after this time. */
+const QUIET_MS = 30_000;
 
 type Commands = Awaited<ReturnType<typeof buildProbes>>;
 type Event = (members: readonly ClusterMember[], cleanup: AsyncDisposableStack) => Promise<void>;
@@ -33,6 +35,7 @@ const EVENTS: Record<string, Event> = {
       await member.restart();
       await pause(PAUSE_MS);
     }
+    await pause(QUIET_MS);
   },
   async crash([victim]) {
     victim.kill();

@@ -9,6 +9,7 @@
  * - A partition moves only if its broker died or drains, it stalled, another leader is preferred, or in a rebalance.
  * - Counts are rebalanced only after the brokers have changed, or on request. A change of topics, of a chosen leader or
  *   of the controller moves no other partition. Loads are rebalanced whenever they differ too much.
+ * - A broker that has restarted causes no rebalance until the cluster is quiet; see `returning_brokers.ts`.
  * - After a rebalance by count, the brokers' counts differ by one at most: first in each topic, and then in total.
  *   Manually chosen leaders stay, and so do replica lists while one of their brokers is away.
  * - A partition with a replica list goes to a broker outside it only if none in it can take it.
@@ -33,6 +34,7 @@ import { indexOf } from "../membership/partition_index.ts";
 import { PartitionMap } from "../membership/partition_map.ts";
 import { assertValidStep } from "./assignment_invariants.ts";
 import { hasReplicaList, type ListedBroker, ReplicaLists, withFirst } from "./replica_lists.ts";
+import { returnsOf } from "./returning_brokers.ts";
 import { Vacancies } from "./vacancies.ts";
 
 /** A broker as the planner needs it. */
@@ -94,6 +96,8 @@ export interface PlanInput {
   readonly balance: BalancePolicy;
   /** Whether the settings forbid an automatic rebalance to begin now. */
   readonly defersRebalance?: boolean;
+  /** Whether the brokers have changed so recently that a returning one has to wait for its partitions. */
+  readonly awaitsQuiet?: boolean;
   /** Returns a partition's cost: positive, 1 if idle. Used when balancing by load. */
   costOf(topic: string, partition: number): number;
 }
@@ -109,7 +113,8 @@ export function planAssignment(input: PlanInput): Assignment | null {
   if (!brokers.some(({ alive }) => alive)) return null;
   const vacancies = new Vacancies(previous, input.wallMs);
   const isRunning = previous?.rebalance === "running" || asksForRebalance(input.balance, previous?.balance);
-  const mayRebalance = isRunning || !input.defersRebalance;
+  const returns = returnsOf(previous, brokers, !isRunning && input.awaitsQuiet === true);
+  const mayRebalance = isRunning || !(input.defersRebalance || returns.defersRebalance);
   const clearsChoices = (previous?.balance?.releases ?? 0) < input.balance.releases;
   // Partitions and each kind of coordinator shard are balanced separately.
   const groups = [
@@ -119,7 +124,7 @@ export function planAssignment(input: PlanInput): Assignment | null {
       held: previous?.coordinators?.filter(({ topic }) => topic === kind.name),
     })),
   ].map(({ topics, held = [] }, at) => {
-    const rules = { byLoad: at === 0 && input.balance.by === "load", mayRebalance };
+    const rules = { byLoad: at === 0 && input.balance.by === "load", mayRebalance, justReturned: returns.justReturned };
     const plan = new Plan(input, clearsChoices ? held.map(withoutChoice) : held, rules, vacancies);
     return { plan, entries: plan.all(topics) };
   });
@@ -144,6 +149,7 @@ export function planAssignment(input: PlanInput): Assignment | null {
       health: alive ? (draining ? "draining" : "alive") : "dead",
       ...unreachable && { unreachable },
       ...silent && { silent },
+      ...returns.returning.has(id) && { returning: true },
       lastSeen: time,
       brokerEpoch,
       changes,
@@ -226,7 +232,11 @@ class Plan {
   constructor(
     private readonly input: PlanInput,
     private readonly held: readonly PartitionAssignment[],
-    private readonly rules: { readonly byLoad: boolean; readonly mayRebalance: boolean },
+    private readonly rules: {
+      readonly byLoad: boolean;
+      readonly mayRebalance: boolean;
+      readonly justReturned: ReadonlySet<string>;
+    },
     private readonly vacancies: Vacancies,
   ) {
     const { brokers, previous } = input;
@@ -347,7 +357,8 @@ class Plan {
     const home = entry.preferred ?? entry.replicas?.[0];
     const isAway = home !== undefined && home !== entry.broker;
     const isDisplaced = isAway && !this.rules.mayRebalance && !this.input.wanted(entry.topic, entry.partition) &&
-      (entry.displaced || isRelisted || this.#usable(home) === undefined || avoidsBroker(entry, home));
+      (entry.displaced || isRelisted || this.#usable(home) === undefined || avoidsBroker(entry, home) ||
+        this.rules.justReturned.has(home));
     if (isDisplaced === (entry.displaced ?? false)) return entry;
     const { displaced: _, ...rest } = entry;
     return isDisplaced ? { ...rest, displaced: true } : rest;
@@ -635,7 +646,7 @@ function isSame(a: Assignment, b: Assignment): boolean {
       b.brokers,
       (x, y) =>
         x.id === y.id && x.health === y.health && x.unreachable === y.unreachable && x.brokerEpoch === y.brokerEpoch &&
-        x.changes === y.changes,
+        x.changes === y.changes && x.returning === y.returning,
     ) &&
     sameList(a.partitions, b.partitions, sameEntry) &&
     sameList(a.coordinators ?? [], b.coordinators ?? [], sameEntry) &&

@@ -33,6 +33,11 @@ const PARTITIONS_PER_MOVE = 8;
  */
 const FIRST_MOVES = 32;
 const LISTED_AT_ONCE = 64;
+/**
+ * For how long the brokers must stay the same before a restarted one gets partitions by balancing. It outlasts the gap
+ * between two steps of a rolling restart, and the retries of clients. Meanwhile the others carry that broker's load.
+ */
+const QUIET_MS = 30_000;
 
 export interface PlannerOptions {
   readonly clock: Clock;
@@ -59,6 +64,8 @@ export class Planner {
   #firstLeaderEpoch: number | undefined;
   /** When an automatic rebalance could last begin, in monotonic ms. */
   #balanceCheckedAtMs: number;
+  /** The live brokers, and since when this term has seen them unchanged, in monotonic ms. */
+  #quiet: { readonly sessions: string; readonly sinceMs: number } | null = null;
 
   constructor(private readonly options: PlannerOptions) {
     this.#balanceCheckedAtMs = options.clock.monotonicMs();
@@ -70,6 +77,7 @@ export class Planner {
   inherit(assignment: Assignment | null): void {
     this.inputs.inherit(assignment);
     this.#unreachable.inherit(assignment);
+    this.#quiet = null;
     this.#schedule.reset();
   }
 
@@ -105,11 +113,15 @@ export class Planner {
     const defersRebalance = [this.options, ...live].some(({ rebalanceIntervalMs = 0 }) =>
       clock.monotonicMs() - this.#balanceCheckedAtMs < (rebalanceIntervalMs ?? Infinity)
     );
+    // An interval that the operator has set replaces the wait.
+    const awaitsQuiet = this.#quietMs(brokers) < QUIET_MS &&
+      [this.options, ...live].every(({ rebalanceIntervalMs = 0 }) => rebalanceIntervalMs === 0);
+    const waits = { defersRebalance, awaitsQuiet };
 
     const states = brokers.map(({ released: _, ...state }) => state);
     const releases = brokers.flatMap(({ id, released }) => released.map((release) => [id, release]));
     const basis = {
-      state: JSON.stringify([states, controller.epoch, inputs.fingerprint, room, defersRebalance, removals.length]),
+      state: JSON.stringify([states, controller.epoch, inputs.fingerprint, room, waits, removals.length]),
       requests: new Set([...releases, ...leaderChoices].map((request) => JSON.stringify(request))),
       previous,
       isBehind,
@@ -140,12 +152,22 @@ export class Planner {
       movesAtOnce: room,
       isStuck: (entry) => inputs.isStuck(entry),
       balance: inputs.balance,
-      defersRebalance,
+      ...waits,
       costOf: (topic, partition) => inputs.costOf(topic, partition),
     });
     if (!defersRebalance) this.#balanceCheckedAtMs = basis.atMs;
     this.#schedule.planned(basis, next, awaitsBrokers);
     return next;
+  }
+
+  /** Records the brokers, and returns for how long none has started, stopped or begun to drain. */
+  #quietMs(brokers: readonly PlannedBroker[]): number {
+    const nowMs = this.options.clock.monotonicMs();
+    const sessions = brokers.flatMap(({ id, alive, brokerEpoch, draining }) =>
+      alive ? `${id} ${brokerEpoch} ${draining}` : []
+    ).sort().join();
+    if (this.#quiet?.sessions !== sessions) this.#quiet = { sessions, sinceMs: nowMs };
+    return nowMs - this.#quiet.sinceMs;
   }
 
   #describeBrokers(previous: Assignment | null, observed: readonly ObservedBroker[]): PlannedBroker[] {

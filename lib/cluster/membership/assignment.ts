@@ -77,6 +77,8 @@ export const assignmentSchema = z.looseObject({
     unreachable: z.boolean().optional(),
     /** Whether the broker is "dead" without a sign that its connections were closed, so clients may still wait for it. */
     silent: z.boolean().optional(),
+    /** Whether balancing waits before it gives the broker partitions again; see `returning_brokers.ts`. */
+    returning: z.boolean().optional(),
     lastSeen: z.string(),
     /** Broker epoch: the epoch of the session that the broker leads in. */
     brokerEpoch: z.int().optional(),

@@ -16,7 +16,7 @@ export type BalancePolicy = z.infer<typeof balancePolicySchema>;
 /** Applies if the file does not exist. */
 export const defaultBalancePolicy: BalancePolicy = { by: "count", releases: 0 };
 
-/** Returns the interval at which an automatic rebalance may begin: 0 for at once, and null for never. */
+/** Returns the interval at which an automatic rebalance may begin: 0 if none is set, and null for never. */
 export function rebalanceIntervalMs(config: BrokerConfig): number | null {
   if (!config.get("auto.leader.rebalance.enable")) return null;
   const name = "leader.imbalance.check.interval.seconds";

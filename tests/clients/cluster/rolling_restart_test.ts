@@ -8,6 +8,7 @@ import assert from "node:assert/strict";
 import { longSessions, TestCluster } from "../../support/brokers/cluster_load.ts";
 import { clientCommand } from "../../support/clients/toolchain.ts";
 import { goesOn, verifyLog } from "../../support/clients/written_records.ts";
+import { adminText } from "../../support/processes/admin.ts";
 import { brokerIsKaas, brokersAreOwned, until } from "../../support/processes/broker_process.ts";
 import { type ClientEvent, ClientProcess, type Running } from "../../support/processes/client_process.ts";
 
@@ -69,8 +70,9 @@ Deno.test({
         await goesOn([...writing, copying], "progress");
         await goesOn(members, "records");
         await broker.restart();
-        await until(() => isEven(cluster), "the broker to have its share again");
       }
+      await adminText(["rebalance", "--data", cluster.dataFolder]);
+      await until(() => isEven(cluster), "each broker to have its partitions again");
       await goesOn([...writing, copying], "progress");
 
       const written = [];

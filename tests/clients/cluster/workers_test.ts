@@ -18,7 +18,7 @@ import {
   describeClientQuotasResponse,
 } from "../../../lib/protocol/messages/describe_client_quotas.ts";
 import { clusterTest } from "../../support/brokers/cluster_case.ts";
-import { askAny, Load, type TestCluster } from "../../support/brokers/cluster_load.ts";
+import { askAny, Load, promptBalancing, type TestCluster } from "../../support/brokers/cluster_load.ts";
 import { kcat } from "../../support/clients/kcat.ts";
 import { RawClient } from "../../support/clients/raw_client.ts";
 import { adminText } from "../../support/processes/admin.ts";
@@ -128,7 +128,7 @@ clusterTest("Three workers act as one broker, which loses no record after SIGKIL
 
 clusterTest("Draining a broker drains all its workers, and a restart with fewer workers loses no record", {
   brokerCount: 1,
-  settings: { ...settings, "default.replication.factor": "2" },
+  settings: { ...settings, ...promptBalancing, "default.replication.factor": "2" },
   optionsOf: () => ({ workers: 2, flags: ["--node-id=0"] }),
 }, async (cluster) => {
   const options = { dataFolder: cluster.dataFolder, settings, workers: 2, flags: ["--node-id=1"] };

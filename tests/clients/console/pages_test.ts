@@ -226,7 +226,9 @@ async function moves(tab: Tab, first: Served, last: Served) {
 }
 
 browserTest("The console's pages show and manage three brokers under load", async (tab, t) => {
-  await using first = await startServed({ flags: ["--node-id", "0"] });
+  await using first = await startServed({
+    flags: ["--node-id", "0", "--set=leader.imbalance.check.interval.seconds=1"],
+  });
   const join = (id: string) => startServed({ dataFolder: first.dataFolder, flags: ["--node-id", id] });
   await using _second = await join("1");
   await using last = await join("2");

@@ -16,6 +16,8 @@ const canRun = isAvailable("root on Debian, for the NFS lab,", Deno.uid() === 0 
 
 const settings = {
   "broker.session.timeout.ms": "12000",
+  // The victim of one case must lead partitions again in the next.
+  "leader.imbalance.check.interval.seconds": "1",
   "log.retention.check.interval.ms": "2000",
   "log.cleaner.backoff.ms": "2000",
   "log.dir.ballast.bytes": "2000000",

@@ -1,6 +1,7 @@
 /** The chart on real nodes, with every acknowledgement checked. */
 
 import assert from "node:assert/strict";
+import { promptBalancing } from "../../support/brokers/cluster_load.ts";
 import { clientCommand } from "../../support/clients/toolchain.ts";
 import { goesOn, verifyLog } from "../../support/clients/written_records.ts";
 import { until } from "../../support/processes/broker_process.ts";
@@ -13,7 +14,7 @@ const PARTITIONS = 12;
 const EVEN = [4, 4, 4];
 const CONTROLLER = "--selector=app.kubernetes.io/component=controller";
 /** Where DNS has no cache, brokers need not wait for one. */
-const broker = { settings: { "broker.rejoin.delay.ms": 0 } };
+const broker = { settings: { "broker.rejoin.delay.ms": 0, ...promptBalancing } };
 const scram = { tls: true, authentication: { type: "scram-sha-512" } };
 const outside = {
   name: "outside",
@@ -99,7 +100,7 @@ async function assertClosed(lab: KubeLab): Promise<void> {
 
 async function survivesRestartAndCut(lab: KubeLab): Promise<void> {
   using _cache = lab.cacheDns();
-  await lab.install({});
+  await lab.install({ broker: { settings: promptBalancing } });
   await createTopics(lab, "orders");
   const offsets = await underLoad(lab, async (progress) => {
     await lab.restartBrokers();

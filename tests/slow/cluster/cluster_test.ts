@@ -6,6 +6,7 @@ import { findCoordinatorRequest, findCoordinatorResponse } from "../../../lib/pr
 import { clusterTest } from "../../support/brokers/cluster_case.ts";
 import { Load, openFiles, SESSION_MS, type TestCluster } from "../../support/brokers/cluster_load.ts";
 import { RawClient } from "../../support/clients/raw_client.ts";
+import { adminText } from "../../support/processes/admin.ts";
 import { type BrokerProcess, removeWhileInUse, until } from "../../support/processes/broker_process.ts";
 
 async function loads(cluster: TestCluster, topic: string, partitions: number): Promise<Load[]> {
@@ -150,8 +151,9 @@ clusterTest(
       assert.match(broker.logs(), /"message":"drained"/);
       for (const load of all) await load.progress(5);
       await broker.restart();
-      await cluster.spread("orders", cluster.brokers);
     }
+    await adminText(["rebalance", "--data", cluster.dataFolder]);
+    await cluster.spread("orders", cluster.brokers);
     await verifyAll(all);
   },
 );

@@ -7,7 +7,7 @@ import { produceRequest, produceResponse } from "../../../lib/protocol/messages/
 import { buildBatch } from "../../../lib/protocol/records/record.ts";
 import { ZERO_UUID } from "../../../lib/protocol/schema.ts";
 import { clusterTest } from "../../support/brokers/cluster_case.ts";
-import { Load, openFiles, SESSION_MS, type TestCluster } from "../../support/brokers/cluster_load.ts";
+import { Load, openFiles, promptBalancing, SESSION_MS, type TestCluster } from "../../support/brokers/cluster_load.ts";
 import { fetchedRecords } from "../../support/brokers/wire_broker.ts";
 import { RawClient } from "../../support/clients/raw_client.ts";
 import { type BrokerProcess, until } from "../../support/processes/broker_process.ts";
@@ -108,6 +108,7 @@ clusterTest(
   {
     brokerCount: 3,
     ignore: !hasMachineClocks,
+    settings: promptBalancing,
     optionsOf: (index) => ({ environment: clockOffBy([0, 400, -500][index]) }),
   },
   async (cluster) => {

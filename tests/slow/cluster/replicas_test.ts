@@ -10,14 +10,14 @@ import { describeLogDirsRequest, describeLogDirsResponse } from "../../../lib/pr
 import { metadataRequest, metadataResponse } from "../../../lib/protocol/messages/metadata.ts";
 import { ZERO_UUID } from "../../../lib/protocol/schema.ts";
 import { clusterTest } from "../../support/brokers/cluster_case.ts";
-import { askAny, Load } from "../../support/brokers/cluster_load.ts";
+import { askAny, Load, promptBalancing } from "../../support/brokers/cluster_load.ts";
 import { type Loose, LooseClient } from "../../support/clients/loose_client.ts";
 import { adminText } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
 
 clusterTest(
   "The requested replication factor is reported, whichever broker leads or is unregistered",
-  { brokerCount: 3 },
+  { brokerCount: 3, settings: promptBalancing },
   async (cluster) => {
     const [first, , third] = cluster.brokers;
     const partitions = async () => (await cluster.metadata(["t"], first)).topics[0].partitions;

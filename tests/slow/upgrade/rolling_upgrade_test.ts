@@ -5,6 +5,7 @@ import { execFileSync } from "node:child_process";
 import { FORMAT_VERSION, PREVIOUS_FORMAT } from "../../../lib/volume/state/format_version.ts";
 import { Cluster, longSessions } from "../../support/brokers/cluster_load.ts";
 import { KeyedLoad } from "../../support/brokers/keyed_load.ts";
+import { adminText } from "../../support/processes/admin.ts";
 import { type BrokerProcess, startBroker, until } from "../../support/processes/broker_process.ts";
 import { isAvailable, succeeds } from "../../support/processes/programs.ts";
 import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
@@ -73,7 +74,12 @@ Deno.test(
     for (const nodeId of [0, 1, 2]) await start(nodeId, oldBroker);
     await cluster.createTopic("orders", PARTITIONS);
     const load = new KeyedLoad(cluster, "orders", PARTITIONS);
-    const settle = () => cluster.spread("orders", brokers).then(() => load.progress());
+    const settle = async () => {
+      // A restarted broker would otherwise wait for its partitions.
+      await adminText(["rebalance", "--data", `${folder}/data`]);
+      await cluster.spread("orders", brokers);
+      await load.progress();
+    };
     await settle();
 
     for (const nodeId of [1, 0]) {

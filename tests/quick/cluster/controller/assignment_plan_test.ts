@@ -433,6 +433,21 @@ Deno.test("Changes of topics, of a chosen leader or of the controller move no ot
   }
 });
 
+Deno.test("A restarted broker is the preferred leader again once the cluster is quiet, or after an election", () => {
+  const facts = { topics: listed(4, 2), brokers: brokersOf("xy"), awaitsQuiet: true, leaderChoices: [] };
+  const away = settled(settled(null, facts), { ...facts, brokers: brokersOf("Xy") });
+  const restarted = { ...facts, brokers: [broker("x", { brokerEpoch: 2 }), broker("y")] };
+  const back = settled(away, restarted);
+  assert.equal(lists(back), "y:xy y:yx y:xy y:yx");
+  const elected = planned(back, {
+    ...restarted,
+    wanted: (_, partition) => partition === 0 ? ["x", "y"] : undefined,
+    movesAtOnce: 0,
+  });
+  assert.equal(lists(settled(elected, restarted)), "x:xy y:yx y:xy y:yx");
+  assert.equal(lists(settled(back, { ...restarted, awaitsQuiet: false })), "x:xy y:yx x:xy y:yx");
+});
+
 Deno.test("While rebalances are deferred, partitions return only on request", () => {
   const facts = { topics: listed(4, 2), brokers: brokersOf("xy"), defersRebalance: true, leaderChoices: [] };
   for (const absence of [{ alive: false }, { draining: true }]) {
