@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { deleteTopicsRequest, deleteTopicsResponse } from "../../../lib/protocol/messages/delete_topics.ts";
 import { findCoordinatorRequest, findCoordinatorResponse } from "../../../lib/protocol/messages/find_coordinator.ts";
 import { clusterTest } from "../../support/brokers/cluster_case.ts";
-import { Load, openFiles, SESSION_MS, type TestCluster } from "../../support/brokers/cluster_load.ts";
+import { Load, openFiles, promptBalancing, SESSION_MS, type TestCluster } from "../../support/brokers/cluster_load.ts";
 import { RawClient } from "../../support/clients/raw_client.ts";
 import { adminText } from "../../support/processes/admin.ts";
 import { type BrokerProcess, removeWhileInUse, until } from "../../support/processes/broker_process.ts";
@@ -105,7 +105,7 @@ clusterTest(
 
 clusterTest(
   "A leader paused beyond its session loses its partitions, and its late writes are ignored",
-  { brokerCount: 3 },
+  { brokerCount: 3, settings: promptBalancing },
   async (cluster) => {
     const all = await loads(cluster, "orders", 6);
     const paused = await cluster.leaderOf("orders", 0);

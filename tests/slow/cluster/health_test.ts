@@ -1,7 +1,7 @@
 /** Health checks and partition states of brokers and controllers as processes: at start, paused, while they leave. */
 
 import assert from "node:assert/strict";
-import { Load, SESSION_MS, TestCluster } from "../../support/brokers/cluster_load.ts";
+import { Load, promptBalancing, SESSION_MS, TestCluster } from "../../support/brokers/cluster_load.ts";
 import { admin } from "../../support/processes/admin.ts";
 import { brokerIsKaas, brokersAreOwned, until } from "../../support/processes/broker_process.ts";
 import { run } from "../../support/processes/command_line.ts";
@@ -20,7 +20,7 @@ Deno.test({
   name: "A broker reports its readiness and partition states at startup, after a pause and during shutdown",
   ignore: !brokersAreOwned || !brokerIsKaas,
   async fn() {
-    const cluster = await TestCluster.start(2, { settings });
+    const cluster = await TestCluster.start(2, { settings: { ...settings, ...promptBalancing } });
     try {
       const [first, second] = cluster.brokers;
       await cluster.createTopic("orders", 4);

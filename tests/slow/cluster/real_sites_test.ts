@@ -6,7 +6,7 @@ import {
   alterPartitionReassignmentsRequest,
   alterPartitionReassignmentsResponse,
 } from "../../../lib/protocol/messages/alter_partition_reassignments.ts";
-import { askAny, TestCluster } from "../../support/brokers/cluster_load.ts";
+import { askAny, promptBalancing, TestCluster } from "../../support/brokers/cluster_load.ts";
 import { WireBroker } from "../../support/brokers/wire_broker.ts";
 import { adminText, tryAdmin } from "../../support/processes/admin.ts";
 import {
@@ -82,7 +82,7 @@ Deno.test(
   { ignore },
   async () => {
     await using cleanup = new AsyncDisposableStack();
-    const cluster = await TestCluster.start(2, { settings: { "default.replication.factor": "2" } });
+    const cluster = await TestCluster.start(2, { settings: { ...promptBalancing, "default.replication.factor": "2" } });
     cleanup.defer(() => cluster.stop());
     const [first, second] = cluster.brokers;
     await cluster.createTopic("moved", 1, {}, 0);
