@@ -36,10 +36,14 @@ interface Attempt {
   readonly hits: Set<Rule>;
 }
 
+/** Those of brokers, also before they have logged in, and of the client that loads the fixtures. */
+const OWN_CLIENT_IDS: readonly (string | null)[] = ["kaas", "kaas-admin"];
+
 export class Faults {
   #rules: Rule[] = [];
   /** Rises with each change of the rules, so that a fetch session checks its topics again. */
   #version = 0;
+  #preparation: Promise<void> | null = null;
   readonly #apis = new Set<string>();
   readonly #attempts = new WeakMap<Caller, Attempt>();
 
@@ -64,6 +68,16 @@ export class Faults {
     this.#version++;
   }
 
+  /** Holds the requests of clients until `prepare` is done. They could otherwise create its topics, or miss its records. */
+  async holdingClients(prepare: () => Promise<void>): Promise<void> {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.#preparation = promise;
+    await prepare().finally(() => {
+      this.#preparation = null;
+      resolve();
+    });
+  }
+
   /** Returns the handlers to use in place of a broker's own. */
   wrap(handlers: readonly AnyHandler[], broker: Broker): AnyHandler[] {
     const { authorizer } = broker;
@@ -73,6 +87,9 @@ export class Faults {
       const api = handler.request.name.replace(/Request$/, "");
       this.#apis.add(api);
       const handle: AnyHandler["handle"] = (request, context) => {
+        if (this.#preparation !== null && !OWN_CLIENT_IDS.includes(context.clientId)) {
+          return this.#preparation.then(() => handle(request, context));
+        }
         const rules = context.principal.isBroker
           ? []
           : this.#rules.filter((rule) =>

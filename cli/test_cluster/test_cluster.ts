@@ -4,10 +4,7 @@
  * A reset crashes all brokers, and starts new ones on an empty folder and the same ports. So nothing can outlive it.
  */
 
-import { cpSync, mkdtempSync } from "node:fs";
-import { rm } from "node:fs/promises";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { cpSync, rmSync } from "node:fs";
 import type { RunningEndpoint } from "../../lib/admin/http/endpoint.ts";
 import { shellWord } from "../../lib/base/advice.ts";
 import { settleAll } from "../../lib/base/async/settle_all.ts";
@@ -37,7 +34,7 @@ export interface TestClusterOptions {
 }
 
 export class TestCluster implements AsyncDisposable {
-  readonly #dataFolder = mkdtempSync(join(tmpdir(), "kaas-"));
+  readonly #dataFolder = Deno.makeTempDirSync({ prefix: "kaas-" });
   readonly #faults = new Faults();
   /** The running brokers, by node id. */
   readonly #brokers = new Map<number, TestBroker>();
@@ -83,9 +80,10 @@ export class TestCluster implements AsyncDisposable {
     // The session of a crashed broker would keep its partitions from the broker that opens the copy.
     await this.#startBrokers(this.#nodeIds.filter((nodeId) => !running.includes(nodeId)));
     await this.#takeDown(this.#nodeIds, (broker) => broker.stop());
-    const dataFolder = mkdtempSync(join(tmpdir(), "kaas-kept-"));
+    const dataFolder = Deno.makeTempDirSync({ prefix: "kaas-kept-" });
     cpSync(this.#dataFolder, dataFolder, { recursive: true });
     await this.#startBrokers(running);
+    await this.#serveRegistry();
     const { kaas = "kaas" } = this.options;
     return { dataFolder, command: `${kaas} broker --data ${shellWord(dataFolder)} --listen localhost:0` };
   }
@@ -175,6 +173,7 @@ export class TestCluster implements AsyncDisposable {
     this.#requireBroker(broker);
     if (this.#brokers.has(broker)) throw new Error(`broker ${broker} is running`);
     await this.#startBrokers([broker]);
+    await this.#serveRegistry();
   }
 
   async advanceClock({ ms }: Params<"advanceClock">): Promise<void> {
@@ -226,10 +225,13 @@ export class TestCluster implements AsyncDisposable {
   /** Brings an empty folder to the state in which each test starts. */
   async #begin(): Promise<void> {
     const [first, ...others] = this.#nodeIds;
-    await this.#startBrokers([first]);
-    await this.#startBrokers(others);
-    await settleAll((this.#fixtures?.topics ?? this.#started.topics).map((topic) => this.createTopic(topic)));
-    await this.#fixtures?.load(this.#any.listeners[0]);
+    await this.#faults.holdingClients(async () => {
+      await this.#startBrokers([first]);
+      await this.#startBrokers(others);
+      await settleAll((this.#fixtures?.topics ?? this.#started.topics).map((topic) => this.createTopic(topic)));
+      await this.#fixtures?.load(this.#any.listeners[0]);
+    });
+    await this.#serveRegistry();
   }
 
   async #wipe(): Promise<void> {
@@ -244,7 +246,7 @@ export class TestCluster implements AsyncDisposable {
     this.#locks.clear();
     this.#faults.clear();
     this.#clock = new SkippingClock();
-    await rm(this.#dataFolder, REMOVAL);
+    rmSync(this.#dataFolder, REMOVAL);
   }
 
   async #startBrokers(nodeIds: readonly number[]): Promise<void> {
@@ -264,7 +266,6 @@ export class TestCluster implements AsyncDisposable {
       this.#ports.set(nodeId, broker.ports);
     }));
     await this.#until("the brokers to form a cluster", ({ cluster }) => nodeIds.every((one) => cluster.isAlive(one)));
-    await this.#serveRegistry();
   }
 
   async #takeDown(nodeIds: readonly number[], how: (broker: TestBroker) => Promise<void>): Promise<void> {

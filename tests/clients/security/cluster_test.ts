@@ -127,7 +127,12 @@ securityTest("Three SASL_SSL brokers apply security changes during transactions"
   });
   await t.step("a rolling restart, which also replaces the secret, loses no record and no change of ACLs", async () => {
     for (const name of ["secret.json", "secret.json.copy"]) await Deno.remove(`${dataFolder}/__cluster/${name}`);
-    await admin(`users create bob --password-file ${pki.path("password")}`);
+    const { err } = await brokers[0].admin(
+      `users create bob --password-file ${pki.path("password")}`,
+      "SASL_SSL",
+      environment,
+    );
+    assert.match(err, /^bob gets the ACLs that this name has already/);
     for (const broker of brokers) await until(() => getsIn(broker.connectTls("SASL_SSL"), scram("bob")), "the user");
     for (const [at, { process }] of brokers.entries()) {
       const isAllowed = at === 1;

@@ -5,6 +5,7 @@ import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from "node:
 import { dirname } from "node:path";
 import { denoArguments } from "../../../deploy/build/deno_flags.ts";
 import { WireClient } from "../../support/brokers/wire_broker.ts";
+import { LooseClient } from "../../support/clients/loose_client.ts";
 import { RawClient } from "../../support/clients/raw_client.ts";
 import { startCommand } from "../../support/clients/record_commands.ts";
 import { succeeds, transactionalAt } from "../../support/clients/wire_transactions.ts";
@@ -69,6 +70,29 @@ Deno.test("A reset returns to the fixtures, at the same addresses", async () => 
   await kaas.call("createTopic", { name: "now", config: { "message.timestamp.type": "LogAppendTime" } });
   await kaas.kaas("produce now", "x\n");
   assert.ok(Number(await kaas.kaas("consume now -f %T")) <= Date.now());
+});
+
+Deno.test("A client that lives on sees nothing of a cluster that is not ready yet", async () => {
+  using folder = fixtures({ "orders.jsonl": '{"value":"a","partition":2}' });
+  await using kaas = await startTestBroker({ brokers: 2, fixtures: folder.path });
+  const seen = new Set();
+  let isResetting = true;
+  const asking = (async () => {
+    while (isResetting) {
+      using client = await LooseClient.connect(kaas.port).catch(() => null);
+      const request = { topics: [{ name: "orders" }], allowAutoTopicCreation: true };
+      const reply = await client?.call("Metadata", request, 12).catch(() => null);
+      if (reply) seen.add(`${reply.brokers.length} brokers, ${reply.topics[0].partitions.length} partitions`);
+    }
+  })();
+  try {
+    for (let round = 0; round < 5; round++) await kaas.call("reset");
+    await until(() => seen.size > 0, "an answer");
+  } finally {
+    isResetting = false;
+    await asking;
+  }
+  assert.deepEqual([...seen], ["2 brokers, 3 partitions"]);
 });
 
 Deno.test("What kaas consume --json has printed elsewhere is a fixture, although its schema gets another ID", async () => {
