@@ -37,7 +37,7 @@ import { freeSpaceCommand } from "./volume/free_space.ts";
 import { inspectPartitionCommand } from "./volume/inspect_partition.ts";
 import { repairCommand } from "./volume/repair.ts";
 
-type CreateCommand = (context: CommandContext, endWith: SetExitCode) => CommandUnknownOpts;
+export type CreateCommand = (context: CommandContext, endWith: SetExitCode) => CommandUnknownOpts;
 
 /** What `kaas --help` lists, with what people need daily first. Each summary fits a line of 80 columns. */
 const OVERVIEW: Record<string, [create: CreateCommand, summary: string][]> = {

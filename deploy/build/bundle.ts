@@ -3,6 +3,7 @@
 import { rmSync } from "node:fs";
 import { BUNDLED_FILES } from "../../lib/admin/console/server/files.ts";
 import { denoFlags } from "./deno_flags.ts";
+import { hideDynamicImports } from "./hide_imports.ts";
 import { noticesOf } from "./notices.ts";
 import { trimSourceMaps } from "./trim_source_maps.ts";
 
@@ -19,7 +20,7 @@ export function deno(...args: string[]): void {
 }
 
 /** Writes `main.js` and all that it loads into `folder`. Returns the paths of the files that are not modules. */
-export async function bundle(folder: string): Promise<string[]> {
+async function writeBundle(folder: string): Promise<string[]> {
   deno("cache", "--frozen", "main.ts");
   // This module loads its compiler at once, and on a new machine only the line above has fetched that.
   const { buildWebFiles } = await import("../../lib/admin/console/build.ts");
@@ -34,10 +35,16 @@ export async function bundle(folder: string): Promise<string[]> {
   return [...maps, ...Object.keys(assets)];
 }
 
+/** Writes a bundle for `deno run` into `folder`. */
+export async function bundle(folder: string): Promise<void> {
+  await writeBundle(folder);
+  hideDynamicImports(folder);
+}
+
 /** Bundles into `dist/`. Returns the arguments with which Deno compiles that bundle, given further flags. */
 export async function bundleForCompiling(): Promise<(...flags: string[]) => string[]> {
   rmSync("dist", { recursive: true, force: true });
-  const included = (await bundle("dist")).map((path) => `--include=${path}`);
+  const included = (await writeBundle("dist")).map((path) => `--include=${path}`);
   // The runtime would load its code cache from the shared temporary folder, where any user can put one first.
   return (...flags) => ["compile", "--no-code-cache", ...runtimeFlags, ...included, ...flags, "dist/main.js"];
 }
