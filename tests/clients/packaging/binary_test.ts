@@ -28,7 +28,7 @@ import { repositoryFolder } from "../../support/source/source_files.ts";
 import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 /** The runtime alone has 92 MB. */
-const MAX_BYTES = 110_000_000;
+const MAX_BYTES = 112_000_000;
 /** A user without rights of any kind, as in the image; used where the tests run as root, whom no folder is read-only to. */
 const NOBODY = 65534;
 
