@@ -19,6 +19,7 @@ import { rollingRestartBenchmark } from "./benchmarks/rolling_restart.ts";
 import { schemasBenchmark } from "./benchmarks/schemas.ts";
 import { snapshotsBenchmark } from "./benchmarks/snapshots.ts";
 import { standbyBenchmark } from "./benchmarks/standby.ts";
+import { testBrokersBenchmark } from "./benchmarks/test_brokers.ts";
 import { volumeTroubleBenchmark } from "./benchmarks/volume_trouble.ts";
 
 const benchmarks = [
@@ -41,6 +42,7 @@ const benchmarks = [
   importBenchmark,
   schemasBenchmark,
   commandsBenchmark,
+  testBrokersBenchmark,
 ];
 
 /** Without a name, or with an unknown one, it lists the benchmarks and fails. */

@@ -1,6 +1,7 @@
 /** The calls of `kaas test-broker`. An unknown name is refused, since a test would otherwise silently run without it. */
 
 import * as z from "zod";
+import { toDotPath } from "zod/v4/core";
 import { ErrorCode } from "../../lib/base/errors.ts";
 
 const settings = z.record(z.string(), z.union([z.string(), z.number(), z.boolean()]));
@@ -84,5 +85,5 @@ export function parsed<T>(what: string, schema: z.ZodType<T>, json: unknown): T 
   const { data, error } = schema.safeParse(json);
   if (error === undefined) return data;
   const [{ path, message }] = error.issues;
-  throw new Error([what, z.core.toDotPath(path), message].filter(Boolean).join(": "));
+  throw new Error([what, toDotPath(path), message].filter(Boolean).join(": "));
 }

@@ -2,6 +2,7 @@
 
 import type { RunningEndpoint } from "../../lib/admin/http/endpoint.ts";
 import { startRegistry } from "../../lib/admin/schemas/listener.ts";
+import { repeat } from "../../lib/base/clock.ts";
 import { formatAddress } from "../../lib/base/ip_address.ts";
 import type { Logger } from "../../lib/base/observability/logger.ts";
 import type { BrokerInternals } from "../../lib/broker/instruments.ts";
@@ -12,6 +13,8 @@ import type { Faults } from "./faults.ts";
 import type { Machine } from "./machine.ts";
 
 export type Settings = Params<"start">["settings"];
+
+const JOINING_POLL_MS = 4;
 
 const DEFAULTS: Settings = {
   "listeners": "PLAINTEXT://127.0.0.1:0",
@@ -57,7 +60,9 @@ export class TestBroker {
       one.replace(/:0$/, `:${ports?.get(one.split(":")[0]) ?? 0}`)
     );
     const { disk, clock, locks, coordinatorClock } = machine;
-    let internals: BrokerInternals;
+    let internals: BrokerInternals | undefined;
+    // A broker that joins others has not heard of their controller yet, and would look for its assignment only rarely.
+    const polling = nodeId > 0 ? repeat(clock, JOINING_POLL_MS, () => internals?.pollAssignment()) : null;
     const running = await startBroker(resolved.config.with({ listeners: listeners.join() }), options.logger, {
       disk,
       clock,
@@ -68,6 +73,7 @@ export class TestBroker {
         attach: (attached) => internals = attached,
       },
     }).catch((error) => machine.switchOff().then(() => Promise.reject(error)));
+    polling?.cancel();
     options.logger.info("kaas broker started", { port: running.advertised[0].port });
     return new TestBroker(options, resolved, running, internals!);
   }
@@ -86,6 +92,10 @@ export class TestBroker {
     const { config, registry } = this.resolved;
     const address = registry?.address ? { ...registry.address, port: port ?? registry.address.port } : null;
     return startRegistry(this.running, { config, registry: registry && { ...registry, address } }, this.options.logger);
+  }
+
+  async createSecret(): Promise<void> {
+    await this.running.secret.brokerKey(null);
   }
 
   /** Hands the partitions over, and closes all files. */

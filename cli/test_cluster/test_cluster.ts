@@ -4,7 +4,8 @@
  * A reset crashes all brokers, and starts new ones on an empty folder and the same ports. So nothing can outlive it.
  */
 
-import { cpSync, rmSync } from "node:fs";
+import { cpSync } from "node:fs";
+import { rm } from "node:fs/promises";
 import type { RunningEndpoint } from "../../lib/admin/http/endpoint.ts";
 import { shellWord } from "../../lib/base/advice.ts";
 import { settleAll } from "../../lib/base/async/settle_all.ts";
@@ -15,6 +16,7 @@ import { withoutUnit } from "../../lib/base/units.ts";
 import type { Broker } from "../../lib/broker/handlers/shared/served_broker.ts";
 import { createTopic } from "../../lib/broker/handlers/shared/topic_creation.ts";
 import { replicasOf } from "../../lib/broker/partitions/leadership/assignment_view.ts";
+import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import type { Params } from "./calls.ts";
 import { Faults } from "./faults.ts";
 import type { Fixtures } from "./fixtures.ts";
@@ -69,9 +71,15 @@ export class TestCluster implements AsyncDisposable {
 
   async reset(): Promise<void> {
     this.#requireBroker(0);
-    await this.#wipe();
-    await succeedCluster(new Machine(this.#clock, this.#locks).disk, this.#dataFolder, ++this.#resets);
-    await this.#begin();
+    await this.#switchOff();
+    // The old data is removed on another thread, while the new brokers start.
+    const old = `${this.#dataFolder}-old`;
+    await realDisk.rename(this.#dataFolder, old);
+    const { disk } = new Machine(this.#clock, this.#locks);
+    await settleAll([
+      rm(old, REMOVAL),
+      succeedCluster(disk, this.#dataFolder, ++this.#resets).then(() => this.#begin()),
+    ]);
   }
 
   /** Copies the data into a folder that stays. The brokers stop for that, so that the copy is whole. */
@@ -227,6 +235,8 @@ export class TestCluster implements AsyncDisposable {
     const [first, ...others] = this.#nodeIds;
     await this.#faults.holdingClients(async () => {
       await this.#startBrokers([first]);
+      // The others would race to create it, and the loser would wait.
+      if (others.length > 0) await this.#running(first).createSecret();
       await this.#startBrokers(others);
       await settleAll((this.#fixtures?.topics ?? this.#started.topics).map((topic) => this.createTopic(topic)));
       await this.#fixtures?.load(this.#any.listeners[0]);
@@ -235,6 +245,11 @@ export class TestCluster implements AsyncDisposable {
   }
 
   async #wipe(): Promise<void> {
+    await this.#switchOff();
+    await rm(this.#dataFolder, REMOVAL);
+  }
+
+  async #switchOff(): Promise<void> {
     const brokers = [...this.#brokers.values()];
     this.#brokers.clear();
     await Promise.all([
@@ -246,7 +261,6 @@ export class TestCluster implements AsyncDisposable {
     this.#locks.clear();
     this.#faults.clear();
     this.#clock = new SkippingClock();
-    rmSync(this.#dataFolder, REMOVAL);
   }
 
   async #startBrokers(nodeIds: readonly number[]): Promise<void> {

@@ -14,6 +14,8 @@ export interface BrokerInternals {
   readonly connections: ReadonlySet<Connection>;
   /** Runs retention and compaction now. */
   maintainLogs(): Promise<void>;
+  /** Reads the assignment now, as if a controller had announced one. */
+  pollAssignment(): void;
   /** Closes the listeners and all connections, as the end of the process would. */
   closeSockets(): void;
 }

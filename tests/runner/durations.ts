@@ -75,6 +75,7 @@ export const CI_FILES: Readonly<Record<string, number>> = {
   "tests/clients/packaging/files_test.ts": 1,
   "tests/clients/packaging/install_test.ts": 75,
   "tests/clients/packaging/package_test.ts": 200,
+  "tests/clients/packaging/python_test.ts": 35,
   "tests/clients/registry/serializers_test.ts": 45,
   "tests/clients/security/first_steps_test.ts": 46,
   "tests/clients/storage/record_times_test.ts": 14,

@@ -54,11 +54,12 @@ test("an order that was stored twice is billed once", async () => {
 });
 
 test("billing goes on after a crash of the leader", async () => {
-  await kaas.movePartition("orders", 0, 0);
-  await kaas.movePartition("invoices", 0, 1);
+  // Broker 1 coordinates the group. KafkaJS can hang in `disconnect` if it has just lost its coordinator.
+  await kaas.movePartition("orders", 0, 1);
+  await kaas.movePartition("invoices", 0, 0);
   await bill(2, async () => {
     await untilRead(1);
-    await kaas.crashBroker(1);
+    await kaas.crashBroker(0);
     await order("order-2");
   });
   assert.equal(invoices(), "order-1 order-2");

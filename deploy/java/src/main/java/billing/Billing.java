@@ -19,7 +19,7 @@ public class Billing {
     volatile int read;
     /** The orders that expired before they were read. */
     volatile long missed;
-    long next;
+    volatile long next;
   }
 
   volatile Ledger ledger = new Ledger();

@@ -64,8 +64,12 @@ class BillingTest {
     kaas.movePartition("orders", 0, 0);
     kaas.movePartition("invoices", 0, 1);
     billUntilRead(1);
-    kaas.crashBroker(1);
+    // The broker crashes while it owes the answer.
+    kaas.addFault(Map.of("api", "Produce", "broker", 1, "error", "NOT_ENOUGH_REPLICAS",
+        "delayMs", 60_000));
     order("order-2");
+    await().atMost(Duration.ofMinutes(1)).until(() -> billing.ledger.next == 2);
+    kaas.crashBroker(1);
     billUntilRead(2);
     assertEquals("order-1 order-2", invoices());
   }
