@@ -211,6 +211,8 @@ securedTest(
       31,
     );
     assert.deepEqual(logged.filter(({ audit }) => audit).map(({ message, api }) => `${api}: ${message}`), [
+      "CreateTopics: topic created",
+      "CreateTopics: topic created",
       "Produce: access would be denied",
       "CreateAcls: access denied",
       "AlterUserScramCredentials: access denied",
