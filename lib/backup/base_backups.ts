@@ -66,6 +66,8 @@ export interface BackupChain {
   readonly needsBackup: boolean;
   /** The ID of a base backup from which the incremental backups are known to continue without a break until now. */
   readonly firstBackupId: string | undefined;
+  /** The topics that the incremental backups have; undefined if only the object store knows them. */
+  readonly topicIds?: readonly string[] | undefined;
   /**
    * Reports a new base backup. Resolves when the incremental backups have caught up with it, or will start over from
    * it. Never rejects.
@@ -194,12 +196,12 @@ export class BaseBackups {
   }
 
   async #upload(
-    { state: { backups, lost, sweptMs }, fence }: FencedBackupState,
+    { state: { backups, lost, sweptMs, takeover }, fence }: FencedBackupState,
     url: string,
     { snapshot, previous, params }: { snapshot: BackupSnapshot; previous: FoundBackup | undefined; params: Round },
     progress: SharedProgress,
   ): Promise<UploadResult> {
-    const { disk, stores, topicStore, dataFolders, snapshots: { store } } = this.options;
+    const { disk, stores, topicStore, dataFolders, chain, snapshots: { store } } = this.options;
     // A topic's tombstone is kept while this file lists the topic. List new topics before the upload, since they may be
     // deleted while it runs.
     const offsetsFile = backedUpOffsetsFile(disk, dataFolders[0]);
@@ -213,6 +215,12 @@ export class BaseBackups {
       unchanged: snapshot.unchanged,
       copies: Object.fromEntries(this.copies),
       clusterFolder: clusterFolderOf(store.folderOf(snapshot.id)),
+      increments: snapshot.chain && {
+        last: snapshot.chain.after,
+        lineage: takeover?.lineage ?? [],
+        topicIds: chain?.topicIds,
+        folder: store.folderOf(snapshot.id),
+      },
       // Also count the topics that can still be undeleted: version 0.1.0 kept those for a day, but their tombstones for
       // only an hour.
       deletedIds: [

@@ -8,8 +8,8 @@
  * | Deletion of the topic    | The topic's tombstone, which stays until a backup has seen it                       |
  *
  * Any other difference between volume and backup is damage ({@link GoodCopy}). The next backup then keeps its previous
- * copy of the partition, and reports that. The leader heals its log (`lib/storage/repair/`), and the partition
- * continues.
+ * copy of the partition, with all that the incremental backups have added, and reports that. The leader heals its log
+ * (`lib/storage/repair/`), and the partition continues.
  *
  * Backups expire by the time for which the cluster has run, never by the wall clock ({@link retainedBackups}). Objects
  * are deleted only by the repository's owner (`ownership.ts`), after two garbage collections have found no use for them
@@ -62,9 +62,14 @@ export class GoodCopy {
     // If the backup has offsets 0 to 99 at epoch 3, and a segment of epoch 4 begins at 80, then the log has lost its
     // end, and offsets from 80 on were assigned to other records.
     const rewritten = onlyIn(now, before).filter(({ epoch }) => epoch > this.stored.image.epoch);
-    const missing = image.cleaner === null ? onlyIn(before, now) : [];
+    const missing = image.cleaner === null ? onlyIn(before, now).filter(({ isReplayed }) => !isReplayed) : [];
     const behind = { firstOffset: image.logEndOffset, endOffset: Infinity };
     return this.#among([...gapInFront(image), ...rewritten.map(rangeOf), ...missing.map(rangeOf), behind]);
+  }
+
+  /** Finds losses in the log as it was uploaded. */
+  lostByUpload(uploaded: StoredLog): OffsetRange[] {
+    return this.#among(gapsOfLog(uploaded));
   }
 
   /** Finds losses within one segment. @param found undefined if the segment has no readable file */

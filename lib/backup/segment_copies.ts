@@ -1,16 +1,17 @@
 /** Lets a leader find its segments in the cluster's latest backup. Every function throws `DiskError`. */
 
+import { intersection, rangeOf } from "../base/offset_range.ts";
 import type { BrokerConfig } from "../config/broker_config.ts";
 import { segmentFileName } from "../partition_state.ts";
 import { boundedSegments, EMPTY_IMAGE, isInTransaction } from "../storage/image/log_image.ts";
 import type { SegmentCopies } from "../storage/log/tiering.ts";
 import { ignoreLost } from "../storage/remote/object_store.ts";
 import { isStubName } from "../storage/remote/stub.ts";
-import type { BackedUpLog, WantedBatches } from "../storage/repair/rebuild.ts";
+import type { BackedUpLog, BatchRun, WantedBatches } from "../storage/repair/rebuild.ts";
 import type { ReadOnlyDisk } from "../volume/disk/disk.ts";
 import { backupStateFile, earlierKeys, latestBackup, repositoryUrl } from "./backup_state.ts";
 import { logKey } from "./increments/increment.ts";
-import { type Gap, isHole, partitionPath, type StoredLog } from "./repository/layout.ts";
+import { type Gap, isHole, partitionPath, replayedStubs, type StoredLog } from "./repository/layout.ts";
 import type { Lineage } from "./repository/promotions.ts";
 import type { FoundBackup } from "./repository/repository.ts";
 import type { Stores } from "./store_work.ts";
@@ -52,7 +53,11 @@ export async function latestCopies(
   const { url } = first;
   let shared: Promise<FoundBackup> | undefined;
   return (topicId, index) => {
-    const filesIn = async (backup: FoundBackup) => (await stores.log(backup, partitionPath(topicId, index)))?.files;
+    const filesIn = async (backup: FoundBackup) => {
+      const log = await stores.log(backup, partitionPath(topicId, index));
+      const replayed = log && replayedStubs(log);
+      return log && new Map(log.files.entries().filter(([name]) => !replayed!.has(name)));
+    };
     const latestKey = async () => (await findLatest(options) ?? first).key;
     /** A listing is as long as the log, so it is read again only when there is a new backup. */
     let listed: { readonly key: string; readonly files: StoredLog["files"] | undefined } | undefined;
@@ -97,12 +102,25 @@ export async function* backedUpLogs(options: CopiesOptions, partition: NamedPart
     // A topic that is newer than the base backup may still be in the incremental backups.
     const image = log?.image ?? EMPTY_IMAGE;
     const { segments, missing = [], producers } = image;
+    const replayed = log ? [...replayedStubs(log)] : [];
+    const replayedBatches = async ({ epoch, offsets }: WantedBatches): Promise<BatchRun[]> => {
+      const runs: BatchRun[] = [];
+      for (const [name, segment] of replayed) {
+        if (segment.epoch !== epoch || intersection(offsets, rangeOf(segment)).length === 0) continue;
+        const node = log!.files.get(name);
+        const stub = node && await stores.stub(url, node).catch(noteLoss);
+        if (stub) {
+          runs.push({ baseOffset: segment.baseOffset, endOffset: segment.endOffset, extents: [...stub.extents] });
+        }
+      }
+      return runs;
+    };
     yield {
-      segments: boundedSegments(image).map((one) => {
+      segments: boundedSegments(image).filter(({ isReplayed }) => !isReplayed).map((one) => {
         const next = missing.find(({ baseOffset }) => baseOffset > one.baseOffset);
         return { ...one, endOffset: Math.min(one.endOffset, next?.baseOffset ?? Infinity) };
       }),
-      endOffset: image.logEndOffset,
+      endOffset: replayed[0]?.[1].baseOffset ?? image.logEndOffset,
       mayHaveAborted: segments.some((one) => one.mayHaveAborted) || producers.some(isInTransaction) ||
         missing.length > 0,
       isLatest,
@@ -115,27 +133,34 @@ export async function* backedUpLogs(options: CopiesOptions, partition: NamedPart
         return node && await stores.content(url, node).catch(noteLoss);
       },
       extent: (extent) => stores.extent(url, extent).catch(noteLoss),
-      laterBatches: async (wanted) => await laterBatches(stores, place, partition, wanted).catch(ignoreLost) ?? [],
+      laterBatches: async (
+        wanted,
+      ) => [
+        ...await replayedBatches(wanted),
+        ...await laterBatches(stores, place, partition, wanted).catch(ignoreLost) ?? [],
+      ],
     };
     if (!hasMetLoss) return;
   }
 }
 
 /**
- * Searches the incremental backups that follow the last base backup of a partition. That is not the latest base backup
- * if the partition was offline or damaged then, and was kept as an earlier one had it.
+ * Searches the incremental backups that follow the latest base backup. If that has kept a partition as it was, searches
+ * the earlier ones too, whose records the base backups of versions up to 0.8.0 have left out.
  */
 async function laterBatches(stores: Stores, place: Place, partition: NamedPartition, wanted: WantedBatches) {
   const isKept = (gap: Gap) => gap.topic === partition.topic && gap.partition === partition.index && !isHole(gap);
   const search = { ...wanted, key: logKey(partition.topicId, partition.index) };
+  const runs: BatchRun[] = [];
   let last: number | undefined;
   for (const key of place.isOwn ? [place.key, ...place.earlierKeys] : []) {
-    const backup = await stores.backup(place.url, key);
-    const { gaps } = await stores.coverage(backup);
-    if (!gaps.some(isKept)) return await stores.findBatches(backup, place.lineage, { ...search, last });
+    const backup = await stores.backup(place.url, key).catch(ignoreLost);
+    if (backup === undefined) break;
+    runs.unshift(...await stores.findBatches(backup, place.lineage, { ...search, last }));
+    if (!(await stores.coverage(backup).catch(ignoreLost))?.gaps.some(isKept)) break;
     last = backup.chain?.after;
   }
-  return [];
+  return runs;
 }
 
 async function findLatest({ disk, config, dataFolder }: CopiesOptions): Promise<Place | undefined> {

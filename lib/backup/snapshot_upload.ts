@@ -1,6 +1,7 @@
 /**
  * Uploads a snapshot of the whole cluster as a base backup. A partition that is offline, unreadable or has lost records
- * does not fail the upload: the backup keeps that partition's previous copy; see `good_copy.ts`.
+ * does not fail the upload: the backup keeps that partition's previous copy; see `good_copy.ts`. What the incremental
+ * backups have added to that copy becomes new segments, since a restore never reads those before its base backup.
  */
 
 import { Buffer } from "node:buffer";
@@ -10,12 +11,23 @@ import { mapLimited } from "../base/async/map_limited.ts";
 import { exactJson } from "../base/int64.ts";
 import { intersection } from "../base/offset_range.ts";
 import type { TopicDefinition } from "../cluster/topics/deleted_topics.ts";
-import { segmentFileName } from "../partition_state.ts";
-import { type BoundedSegment, boundedSegments, type LogImage, offsetsOf } from "../storage/image/log_image.ts";
+import { segmentFileName, stemOfFile } from "../partition_state.ts";
+import {
+  type BoundedSegment,
+  boundedSegments,
+  EMPTY_IMAGE,
+  type LogImage,
+  offsetsOf,
+} from "../storage/image/log_image.ts";
 import { ignoreLastingFailure, ignoreLost, isLost, StoreError } from "../storage/remote/object_store.ts";
 import { isStubName, stubFile } from "../storage/remote/stub.ts";
 import { type Disk, DiskError, ignoreDiskError } from "../volume/disk/disk.ts";
 import { GoodCopy } from "./good_copy.ts";
+import { Chain } from "./increments/chain.ts";
+import { logKey } from "./increments/increment.ts";
+import { LogTail, type TailImage } from "./increments/log_tail.ts";
+import { findPoint } from "./increments/point.ts";
+import { replayLogs } from "./increments/replay.ts";
 import {
   assumedRecords,
   type Coverage,
@@ -28,13 +40,15 @@ import {
   readLog,
   readTopics,
   renamedAsLost,
+  replayedStubs,
   type StoredLog,
   TOPICS_NAME,
 } from "./repository/layout.ts";
 import type { SharedProgress } from "./repository/progress.ts";
+import type { Lineage } from "./repository/promotions.ts";
 import type { Backup, Repository, TreeNode } from "./repository/repository.ts";
 import type { ExaminedSegment, Upload } from "./repository/upload.ts";
-import type { SnapshotPartition } from "./snapshots/snapshot_store.ts";
+import { linkPrefix, type SnapshotPartition } from "./snapshots/snapshot_store.ts";
 
 /** Partitions and segments are read concurrently, to hide the latency of a network volume. */
 const PARTITIONS_AT_ONCE = 6;
@@ -56,6 +70,8 @@ export interface UploadedSnapshot {
   readonly copies?: Readonly<Record<string, string>> | undefined;
   /** The path of the snapshot's `__cluster`. */
   readonly clusterFolder: string;
+  /** The incremental backups before the snapshot. */
+  readonly increments?: EarlierIncrements | undefined;
   /** The IDs of the topics whose deletion is on record. */
   readonly deletedIds: readonly string[];
   /**
@@ -64,6 +80,16 @@ export interface UploadedSnapshot {
   readonly followsHealing: boolean;
   /** Whether to upload logs even if they have lost records. Set only on an operator's request, after trying repair. */
   readonly acceptsLosses: boolean;
+}
+
+export interface EarlierIncrements {
+  /** The number of the last one. */
+  readonly last: number;
+  readonly lineage: Lineage;
+  /** See `BackupChain`. */
+  readonly topicIds: readonly string[] | undefined;
+  /** An existing folder for temporary files, which the caller removes. */
+  readonly folder: string;
 }
 
 /** The backup that the next is compared with. After a restore or a move, that backup is in another repository. */
@@ -112,6 +138,12 @@ interface Place {
   readonly shared: StoredLog | undefined;
 }
 
+/** A partition as it was uploaded from the volume, or why that was not possible. */
+interface Attempt {
+  readonly place: Place;
+  readonly outcome: StoredLog | Gap["cause"];
+}
+
 export class SnapshotUpload {
   readonly #gaps: Gap[] = [];
   readonly #suspects: Suspect[] = [];
@@ -147,25 +179,33 @@ export class SnapshotUpload {
       files.some(isLogName)
     );
     progress.expect(local.reduce((sum, { bytes }) => sum + bytes, 0));
-    const formerTopics = await this.#fromHistory(readTopics) ?? [];
+    const formerTopics = await this.#formerTopics();
     const presentIds = new Set(snapshot.topics.map(({ topicId }) => topicId));
     const absent = formerTopics.filter(({ topicId }) => !presentIds.has(topicId));
     const vanished = this.#vanished(absent);
     const topics = [...snapshot.topics, ...vanished];
     const saved = new Map(snapshot.partitions.map((one) => [partitionPath(one.topicId, one.index), one]));
     const unchanged = new Set(snapshot.unchanged);
-    const partitions = await mapLimited(partitionsOf(topics), PARTITIONS_AT_ONCE, async ({ topic, index }) => {
-      const path = partitionPath(topic.topicId, index);
-      const former = await this.#fromHistory((repository, backup) => readLog(repository, backup, path));
-      // Reuse the partition's previous upload only if all its parent trees (folder listings) are intact. A lost tree
-      // may still be readable from the cache, but verification cannot reach the objects below it, so they are
-      // unchecked.
-      const isShared = former?.tree.hash === (await this.#sharedNode(path))?.hash;
-      const place = { topic, index, path, former, shared: isShared ? former : undefined };
-      const log = unchanged.has(`${topic.topicId}/${index}`) && place.shared || await this.#partition(
-        place,
-        saved.get(path) ?? (presentIds.has(topic.topicId) ? "offline" : "vanished"),
-      );
+    const attempts = await mapLimited(
+      partitionsOf(topics),
+      PARTITIONS_AT_ONCE,
+      async ({ topic, index }): Promise<Attempt> => {
+        const path = partitionPath(topic.topicId, index);
+        const former = await this.#fromHistory((repository, backup) => readLog(repository, backup, path));
+        // Reuse the partition's previous upload only if all its parent trees (folder listings) are intact. A lost tree
+        // may still be readable from the cache, but verification cannot reach the objects below it, so they are
+        // unchecked.
+        const isShared = former?.tree.hash === (await this.#sharedNode(path))?.hash;
+        const place = { topic, index, path, former, shared: isShared ? former : undefined };
+        if (unchanged.has(logKey(topic.topicId, index)) && place.shared) return { place, outcome: place.shared };
+        if (saved.has(path)) return { place, outcome: await this.#fromVolume(place, saved.get(path)!) };
+        return { place, outcome: presentIds.has(topic.topicId) ? "offline" : "vanished" };
+      },
+    );
+    const tails = await this.#replay(attempts.filter(mayLackIncrements).map(({ place }) => place));
+    const partitions = await mapLimited(attempts, PARTITIONS_AT_ONCE, async (attempt) => {
+      const { topic, index } = attempt.place;
+      const log = await this.#partition(attempt, tails.get(logKey(topic.topicId, index)));
       const offsets: [number, number] = [log?.image.logStartOffset ?? 0, log?.image.logEndOffset ?? 0];
       const bytes = log?.image.segments.reduce((sum, { bytes }) => sum + bytes, 0) ?? 0;
       return { topicId: topic.topicId, tree: log?.tree, offsets, bytes };
@@ -194,6 +234,43 @@ export class SnapshotUpload {
     };
   }
 
+  /** Returns the topics of the previous backup, and those that only the incremental backups still have. */
+  async #formerTopics(): Promise<TopicDefinition[]> {
+    const { increments, topics, deletedIds } = this.options.snapshot;
+    const former = await this.#fromHistory(readTopics) ?? [];
+    const known = new Set([...[...former, ...topics].map(({ topicId }) => topicId), ...deletedIds]);
+    const chain = this.#chain();
+    if (chain === undefined || increments!.topicIds?.every((topicId) => known.has(topicId))) return former;
+    const point = await findPoint(chain, { last: increments!.last, readBytes: 0 }).catch(ignoreLost);
+    return [...former, ...point?.topics.filter(({ topicId }) => !known.has(topicId)) ?? []];
+  }
+
+  /** Returns the incremental backups since the previous backup, if there are any in this repository. */
+  #chain(): Chain | undefined {
+    const { previous, snapshot: { increments } } = this.options;
+    if (!previous?.isOwn || !increments || increments.last <= (previous.backup.chain?.after ?? Infinity)) {
+      return undefined;
+    }
+    return new Chain(previous.repository, previous.backup, increments.lineage);
+  }
+
+  /** Writes what the incremental backups have added to some partitions into files. Returns the logs by `logKey`. */
+  async #replay(places: readonly Place[]): Promise<ReadonlyMap<string, LogTail>> {
+    const { disk, snapshot: { increments } } = this.options;
+    const chain = this.#chain();
+    if (chain === undefined || places.length === 0) return new Map();
+    const tails = new Map(places.map((place) => [
+      logKey(place.topic.topicId, place.index),
+      new LogTail(disk, this.#tailPrefix(place), place.former?.image ?? EMPTY_IMAGE),
+    ]));
+    await replayLogs(chain, increments!.last, tails);
+    return tails;
+  }
+
+  #tailPrefix({ topic: { topicId }, index }: Place): string {
+    return linkPrefix(this.options.snapshot.increments!.folder, { topicId, index });
+  }
+
   /**
    * Returns the topics that are gone from the volume without a recorded deletion, and so stay in the backup. Such a
    * topic is renamed if a new topic has taken its name.
@@ -207,11 +284,18 @@ export class SnapshotUpload {
     });
   }
 
-  /** Uploads a partition, or keeps its previous copy if that is not possible. Records missing offsets in `#gaps`. */
-  async #partition(place: Place, saved: SnapshotPartition | Gap["cause"]): Promise<StoredLog | undefined> {
+  /** Chooses between a partition's upload and its previous copy. Records missing offsets in `#gaps`. */
+  async #partition({ place, outcome }: Attempt, tail: LogTail | undefined): Promise<StoredLog | undefined> {
+    const { acceptsLosses, followsHealing } = this.options.snapshot;
     const named = { topic: place.topic.name, partition: place.index };
-    const outcome = typeof saved === "string" ? saved : await this.#fromVolume(place, saved);
-    const log = typeof outcome === "string" ? await this.#asBefore(place) : outcome;
+    const isCompared = typeof outcome === "string" || (tail && !acceptsLosses);
+    const before = isCompared ? await this.#asBefore(place, await tail?.finish()) : undefined;
+    if (before && typeof outcome !== "string") {
+      const lost = new GoodCopy(before, outcome.image, followsHealing).lostByUpload(outcome);
+      for (const { firstOffset } of lost) this.#suspects.push({ ...named, offset: firstOffset });
+      if (lost.length > 0) outcome = "unhealed";
+    }
+    const log = typeof outcome === "string" ? before : outcome;
     // Report it for repair and a retry: it may only have been changing leaders, or lack a file that the backup has.
     if (outcome === "offline") this.#suspects.push({ ...named, offset: -1 });
     if (typeof outcome === "string") {
@@ -272,7 +356,8 @@ export class SnapshotUpload {
     if (segment.files.some(isLogName)) {
       const known = previous ?? await this.#copiedNode(place, name);
       const examined = await upload.examine(path, `${prefix}${segmentFileName(segment.stem, "log")}`, segment, known);
-      return previous ? examined : { ...examined, differs: false };
+      const differs = examined.differs && previous !== undefined && !replayedStubs(place.former!).has(name);
+      return { ...examined, differs };
     }
     const { value: stub } = await stubFile(disk, prefix + name).read();
     if (stub === undefined) return undefined;
@@ -319,13 +404,25 @@ export class SnapshotUpload {
     return nodes;
   }
 
-  async #asBefore(place: Place): Promise<StoredLog | undefined> {
+  /** Stores a partition as the previous backup and the incremental backups after it have it. */
+  async #asBefore(place: Place, tail: TailImage | undefined): Promise<StoredLog | undefined> {
     const { upload } = this.options;
     const { former, shared, path } = place;
-    if (former === undefined) return undefined;
+    if (former === undefined && !tail?.logEndOffset) return undefined;
+    const image = tail ? withTail(former?.image ?? EMPTY_IMAGE, tail) : former!.image;
+    const segments = boundedSegments(image);
+    const kept = segments.slice(0, segments.length - (tail?.segments.length ?? 0));
+    const stems = new Set(kept.map(({ stem }) => stem));
     const nodes: TreeNode[] = [];
-    for (const [name, node] of former.files) {
-      if (name === IMAGE_NAME) continue;
+    for (const segment of segments.slice(kept.length)) {
+      const prefix = this.#tailPrefix(place);
+      const name = `${path}/${segmentFileName(segment.stem, "remote")}`;
+      this.options.progress.expect(segment.bytes);
+      const found = await upload.examine(name, prefix + segmentFileName(segment.stem, "log"), segment);
+      nodes.push(await found.store(), ...await this.#indexes(place, segment, prefix));
+    }
+    for (const [name, node] of former?.files ?? []) {
+      if (name === IMAGE_NAME || (tail && !stems.has(stemOfFile(name)))) continue;
       if (isStubName(name)) {
         const stub = await this.#fromPrevious((repository) => repository.stub(node));
         if (stub) nodes.push(await upload.stub(`${path}/${name}`, stub, shared?.files.get(name)));
@@ -336,7 +433,7 @@ export class SnapshotUpload {
         if (content) nodes.push(await upload.content({ name }, content));
       }
     }
-    return await this.#log(place, former.image, nodes);
+    return await this.#log(place, image, nodes);
   }
 
   async #log({ index, shared }: Place, image: LogImage, files: readonly TreeNode[]): Promise<StoredLog> {
@@ -398,6 +495,21 @@ export class SnapshotUpload {
       this.#previous = undefined;
     }
   }
+}
+
+/** Returns whether the incremental backups may have records that an upload lacks. */
+function mayLackIncrements({ place: { former }, outcome }: Attempt): boolean {
+  if (typeof outcome === "string") return true;
+  return gapsOfLog(outcome).some(({ endOffset }) => endOffset > (former?.image.logEndOffset ?? 0));
+}
+
+/** Appends replayed segments to a log, and drops the segments that are empty or below the new log start offset. */
+function withTail(base: LogImage, tail: TailImage): LogImage {
+  if (tail.logEndOffset === base.logEndOffset) return { ...base, ...tail, segments: base.segments };
+  const added = tail.segments.map((segment) => ({ ...segment, isReplayed: true }));
+  const ends = boundedSegments(base).map(({ endOffset }) => endOffset);
+  const kept = base.segments.filter(({ baseOffset }, at) => ends[at] > Math.max(baseOffset, tail.logStartOffset));
+  return { ...base, ...tail, segments: [...kept, ...added] };
 }
 
 function isLogName(name: string): boolean {

@@ -43,6 +43,49 @@ export interface ReplayOrder {
 /** The logs that the incremental backups have changed, by `logKey`. */
 export type Replayed = ReadonlyMap<string, TailImage>;
 
+/**
+ * Applies the incremental backups up to `last` to some logs, and reads only those that change one of them. A lost object
+ * ends the replay, and what was found before it still counts.
+ * @param tails by `logKey`
+ * @throws {StoreError} @throws {DiskError}
+ */
+export async function replayLogs(chain: Chain, last: number, tails: ReadonlyMap<string, LogTail>): Promise<void> {
+  const replay = async (): Promise<void> => {
+    for await (const increment of chain.increments({ last })) {
+      const { logs } = increment.changes();
+      const begun = beginChanges(increment, logs, tails);
+      for await (const part of begun.some(Boolean) ? increment.readParts() : []) {
+        forEachEntry(part.bytes, (kind, index, bytes) => applyEntry(begun[index], kind, bytes, increment));
+        await mapLimited(begun, REQUESTS_AT_ONCE, async (tail) => await tail?.write());
+      }
+      logs.forEach((log, index) => begun[index]?.end(log));
+    }
+  };
+  await replay().catch(ignoreLost);
+}
+
+/**
+ * Returns the tail for each change of a log. It is undefined, so that the change is skipped, if the log is unwanted or
+ * unreadable, or the change would leave a gap. `findPoint` reports such losses.
+ */
+function beginChanges(
+  { gaps }: StoredIncrement,
+  logs: readonly LogChange[],
+  tails: ReadonlyMap<string, LogTail>,
+): (LogTail | undefined)[] {
+  return logs.map((log) => {
+    const tail = tails.get(log.key);
+    if (tail === undefined || gaps[log.key] || !continues(log, tail.endOffset)) return undefined;
+    tail.begin(log);
+    return tail;
+  });
+}
+
+function applyEntry(tail: LogTail | undefined, kind: number, bytes: Uint8Array, { takenMs }: StoredIncrement): void {
+  if (kind === EntryKind.records) tail?.append(bytes, takenMs);
+  if (kind === EntryKind.shares && tail) tail.shares = JSON.parse(Buffer.from(bytes).toString());
+}
+
 export class Replay {
   readonly #wanted: ReadonlyMap<string, { topicId: string; index: number }>;
   readonly #tails = new Map<string, LogTail>();
@@ -75,14 +118,13 @@ export class Replay {
     const isWanted = ({ key }: LogChange) => this.#wanted.has(key) && !increment.gaps[key];
     const unopened = logs.filter((log) => !this.#tails.has(log.key) && isWanted(log));
     await mapLimited(unopened, REQUESTS_AT_ONCE, ({ key }) => this.#openLog(key));
-    const tails = logs.map((log) => increment.gaps[log.key] ? undefined : this.#begin(log));
+    const tails = beginChanges(increment, logs, this.#tails);
     const states = await Array.fromAsync(journals, (journal) => this.#openJournal(journal));
     for (const { path, hash } of files) if (isInIncrements(path)) this.#files.set(path, hash === null ? null : []);
     for await (const part of increment.readParts()) {
       const journalEntries: [Uint8Array, JournalState][] = [];
       forEachEntry(part.bytes, (kind, index, bytes) => {
-        if (kind === EntryKind.records) tails[index]?.append(bytes, increment.takenMs);
-        if (kind === EntryKind.shares && tails[index]) tails[index].shares = JSON.parse(Buffer.from(bytes).toString());
+        applyEntry(tails[index], kind, bytes, increment);
         if (kind === EntryKind.journal) journalEntries.push([bytes, states[index]]);
         if (kind === EntryKind.file) this.#files.get(files[index].path)?.push(new Uint8Array(bytes));
       });
@@ -103,17 +145,6 @@ export class Replay {
     const reading = readLog(repository, backup, partitionPath(partition.topicId, partition.index));
     const base = await reading.then((log) => log?.image ?? EMPTY_IMAGE, ignoreLost);
     if (base) this.#tails.set(key, new LogTail(this.disk, linkPrefix(this.order.tailsFolder, partition), base));
-  }
-
-  /**
-   * Begins a change of a log. Returns undefined, so that the change is skipped, if the log is unwanted or unreadable,
-   * or the change would leave a gap. `findPoint` reports such losses.
-   */
-  #begin(log: LogChange): LogTail | undefined {
-    const tail = this.#tails.get(log.key);
-    if (tail === undefined || !continues(log, tail.endOffset)) return undefined;
-    tail.begin(log);
-    return tail;
   }
 
   async #openJournal({ path, version, isWhole }: Changes["journals"][number]): Promise<JournalState> {

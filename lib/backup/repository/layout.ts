@@ -132,6 +132,15 @@ export function assumedRecords(endOffset: number, takenMs: number): CheckedRecor
   return { endOffset, gaps: [], maxTimestamp: takenMs, isAssumed: true };
 }
 
+/**
+ * Returns the segments that were made from incremental backups, by the names of their stubs. A file on the volume may
+ * have the same name and records, but not the same bytes; see `sync_evidence.ts`.
+ */
+export function replayedStubs({ image }: StoredLog): Map<string, BoundedSegment> {
+  const replayed = boundedSegments(image).filter(({ isReplayed }) => isReplayed);
+  return new Map(replayed.map((segment) => [segmentFileName(segment.stem, "remote"), segment]));
+}
+
 /** Returns the offsets that a segment lacks. Omit `records` if its file is missing or empty: it then lacks all. */
 export function gapsOfSegment({ baseOffset, endOffset }: BoundedSegment, records?: CheckedRecords): OffsetRange[] {
   const rest = { firstOffset: records?.endOffset ?? baseOffset, endOffset };

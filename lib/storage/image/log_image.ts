@@ -40,6 +40,8 @@ export interface SegmentImage extends KnownFiles {
   readonly files: readonly string[];
   /** For the active segment: a coarse offset index in base64, so that a remote copy need not be scanned. */
   readonly sparseIndex?: string | undefined;
+  /** Whether a backup has made the segment from incremental backups. The volume has its records under other names. */
+  readonly isReplayed?: boolean | undefined;
 }
 
 /** A segment that has no file. It still ends the segment before it; see `takeover/listed_segments.ts`. */

@@ -25,6 +25,7 @@ const ACCIDENTS = [
   "copyFolder",
   "damageVolume",
   "damageVolume",
+  "backUpOffline",
   "loseObject",
   "refuseReads",
   "refuseBrokersReads",
@@ -61,6 +62,16 @@ Deno.test("Refused reads lose no record, whichever steps the seeds above have ch
     await using history = new History(seed);
     await history.begin();
     for (const step of ["tier", "refuseReads", "refuseBrokersReads"] as const) await history[step]();
+    await history.assertServed();
+    await history.assertRecoverable();
+  }));
+
+Deno.test("A backup never gets worse, whichever steps the seeds above have chosen", () =>
+  forEachSeed(2, async (seed) => {
+    // Only the histories of even seeds have incremental backups.
+    await using history = new History(2 * seed);
+    await history.begin();
+    for (const step of ["tier", "transact", "compact", "backUpOffline"] as const) await history[step]();
     await history.assertServed();
     await history.assertRecoverable();
   }));

@@ -100,6 +100,10 @@ export class Archiver implements BackupChain, IncrementOrder {
     return this.#chain?.end.backupId;
   }
 
+  get topicIds(): string[] | undefined {
+    return this.#chain?.end.topics.keys().toArray();
+  }
+
   get gaps(): Increment["gaps"] {
     return this.#chain?.end.gaps ?? {};
   }

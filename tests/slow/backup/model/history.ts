@@ -307,6 +307,24 @@ export class History implements AsyncDisposable {
     await this.backUp();
   }
 
+  /** A base backup is made while a partition is offline, and must have all that the backups had. */
+  async backUpOffline(): Promise<void> {
+    await this.archive();
+    await this.#site.stop();
+    const { name } = this.random.pick(this.#topics);
+    await this.#start(0, `${this.#folder}/${name}/0`);
+    for (let count = 1 + this.random.below(2); count > 0; count--) {
+      assert.match(JSON.stringify(await tryAdmin("backup run", this.#site)), /the partition was offline/);
+    }
+    await this.#site.stop();
+    const { url } = this.#backups.at(-1)!;
+    await this.#drill(`${url} --backup ${backupIdsAt(url).sort().at(-1)} --accept-data-loss`, async ({ wire }) => {
+      for (const topic of this.#topics) await assertHolds(wire, topic);
+    });
+    await this.#start();
+    await this.backUp();
+  }
+
   /** What `verify` does not name must be restored. The object is then found again, so that the history can go on. */
   async loseObject(): Promise<void> {
     await this.backUp();
@@ -508,8 +526,8 @@ export class History implements AsyncDisposable {
     };
   }
 
-  async #start(aheadMs = 0): Promise<void> {
-    this.#site = await Site.start(this.#folder, this.#settings, aheadMs);
+  async #start(aheadMs = 0, failingFolder?: string): Promise<void> {
+    this.#site = await Site.start(this.#folder, this.#settings, aheadMs, {}, failingFolder);
   }
 
   async #create(kind: TopicModel["kind"]): Promise<void> {

@@ -1,5 +1,6 @@
 /** A whole broker in this process, on real folders, whose timers run fast and whose process can "die" at any disk call. */
 
+import { dirname } from "node:path";
 import type { Clock } from "../../../../lib/base/clock.ts";
 import { createLogger } from "../../../../lib/base/observability/logger.ts";
 import type { BrokerInternals } from "../../../../lib/broker/instruments.ts";
@@ -25,14 +26,19 @@ export class Site implements AsyncDisposable {
   /** The files that cannot be opened or read, although they are intact. */
   refusedPaths: readonly string[] = [];
 
+  /** A folder in which no file can be opened. */
+  #failingFolder: string | undefined;
+
   /** @param aheadMs how far the wall clock is wrong */
   static async start(
     folder: string,
     settings: StaticSettings,
     aheadMs = 0,
     variables: Record<string, string> = {},
+    failingFolder?: string,
   ): Promise<Site> {
     const site = new Site();
+    site.#failingFolder = failingFolder;
     const clock: Clock = { ...fastClock(SPEED), wallMs: () => steadyClock.wallMs() + aheadMs };
     const write = (line: string) => isReplay && console.log(line.trimEnd());
     const patient = { "broker.session.timeout.ms": 120_000, "backup.request.timeout.ms": 600_000 };
@@ -74,7 +80,8 @@ export class Site implements AsyncDisposable {
     return intercept(target, async ({ name, args, proceed }) => {
       if (name !== "close" && this.callsUntilCrash-- <= 0) throw new DiskError("io", name, "after the crash");
       const path = String(args[0]);
-      if (["open", "readFile"].includes(name) && this.refusedPaths.includes(path)) {
+      const isRefused = this.refusedPaths.includes(path) || dirname(path) === this.#failingFolder;
+      if (["open", "readFile"].includes(name) && isRefused) {
         throw new DiskError("io", name, path);
       }
       if (name === "sync" || name === "syncFolder") return;
