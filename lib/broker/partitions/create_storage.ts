@@ -68,7 +68,15 @@ export async function createStorage(platform: Platform, options: CreateStorageOp
   // Under a quota, the ballast is all the room that a replay has, and it grows only after a while.
   const backlogBytes = config.get("log.dir.ballast.bytes") * 3 / 4 || WAL_LIMITS.backlogBytes;
   const limits = { ...WAL_LIMITS, backlogBytes, maxSetBytes: sizes.walSetBytes };
-  const wals = new WriteAheadLogs(platform, { guardedDisk, membership, barrier, resources, limits, mayOverwrite });
+  const wals = new WriteAheadLogs(platform, {
+    clusterId: folders.clusterId,
+    guardedDisk,
+    membership,
+    barrier,
+    resources,
+    limits,
+    mayOverwrite,
+  });
   const checkpoints = new CheckpointScheduler(clock, SCAN_BUDGET_BYTES / config.workers);
   const moves = new PartitionMoves(clock);
   const suspects = new Set<Partition>();

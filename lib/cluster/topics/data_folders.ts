@@ -132,6 +132,10 @@ export class DataFolders {
     }
   }
 
+  get clusterId(): string {
+    return this.options.clusterId;
+  }
+
   /**
    * Checks all folders, and registers those that are used for the first time.
    * @throws {ForeignFolderError}

@@ -32,6 +32,7 @@ import {
   type EntriesNeeded,
   manifestFile,
   manifestNameOf,
+  originOf,
   readEmptied,
   readSet,
   readWalFolder,
@@ -84,7 +85,12 @@ export class WalFolder implements AsyncDisposable {
    * Creates the folder if needed, and fences off its former owners, whose epochs are at most `brokerEpoch`.
    * @param walId the id of this session's WAL; absent if the session only sweeps the folder of another node
    */
-  static async acquire({ disk }: Platform, folder: string, brokerEpoch: number, walId?: string): Promise<WalFolder> {
+  static async acquire(
+    { disk, clusterId }: Platform & Pick<WalManifest, "clusterId">,
+    folder: string,
+    brokerEpoch: number,
+    walId?: string,
+  ): Promise<WalFolder> {
     for (const path of [folderOf(folder), folder]) {
       // Do not create parent folders: a data folder that is missing, perhaps unmounted, must not be recreated empty.
       await disk.makeFolder(path, { parents: false }).catch((error) => {
@@ -95,7 +101,7 @@ export class WalFolder implements AsyncDisposable {
     const fence = await Fence.acquire(disk, folder, { role: WAL_ROLE, epoch: brokerEpoch });
     return new WalFolder(
       fence,
-      walId ? { name: manifestNameOf(walId), folderId: walId, brokerEpoch, files: [] } : null,
+      walId ? { name: manifestNameOf(walId), folderId: walId, brokerEpoch, clusterId, files: [] } : null,
     );
   }
 
@@ -191,11 +197,13 @@ export class WalFolder implements AsyncDisposable {
     return kept;
   }
 
-  async #isNeeded([{ walId, sequence }]: readonly WalFile[], kept: KeptSet, areNeeded: EntriesNeeded) {
+  async #isNeeded(set: readonly WalFile[], kept: KeptSet, areNeeded: EntriesNeeded) {
+    const [{ walId, sequence }] = set;
+    const origin = originOf(this.#manifests, set, kept);
     let isNeeded = false;
     await mapLimited([...kept.labels], ASKED_AT_ONCE, async ([logId, label]) => {
       if (label === null || kept.unneededIds.has(logId)) return;
-      if (await areNeeded({ ...label, walId, logId, sequence })) isNeeded = true;
+      if (await areNeeded({ ...label, walId, logId, sequence, origin })) isNeeded = true;
       else kept.unneededIds.add(logId);
     });
     return isNeeded || (kept.hasUnknownLogs && await this.#isPointedTo(walId));
@@ -269,8 +277,8 @@ export class WalFolder implements AsyncDisposable {
 
   async #save(manifest: WalManifest, files: WalFile[]): Promise<void> {
     const { fence } = this;
-    const { name, folderId, brokerEpoch } = manifest;
-    await manifestFile(fence.disk, fence.folder, name).write(fence, { folderId, brokerEpoch, files });
+    const { name, ...stored } = manifest;
+    await manifestFile(fence.disk, fence.folder, name).write(fence, { ...stored, files });
     manifest.files = files;
   }
 }

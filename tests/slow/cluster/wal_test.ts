@@ -2,12 +2,16 @@
 
 import assert from "node:assert/strict";
 import { globSync } from "node:fs";
+import { basename, dirname } from "node:path";
 import { readAssignment } from "../../../lib/admin/operations/volume.ts";
 import { brokerName } from "../../../lib/cluster/membership/broker_record.ts";
 import {
   alterPartitionReassignmentsRequest,
   alterPartitionReassignmentsResponse,
 } from "../../../lib/protocol/messages/alter_partition_reassignments.ts";
+import { manifestFile } from "../../../lib/storage/wal/wal_files.ts";
+import { unfenced } from "../../../lib/volume/disk/json_file.ts";
+import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { clusterTest, withCluster } from "../../support/brokers/cluster_case.ts";
 import type { TestCluster } from "../../support/brokers/cluster_load.ts";
 import { KeyedLoad } from "../../support/brokers/keyed_load.ts";
@@ -263,6 +267,55 @@ clusterTest(
     await until(() => walNames(cluster).length === 0, "the WAL to be swept");
   },
 );
+
+/** Removes what `rm -r` of a pattern would. */
+function removeAll({ dataFolder }: TestCluster, pattern: string): void {
+  for (const name of globSync(pattern, { cwd: dataFolder })) {
+    Deno.removeSync(`${dataFolder}/${name}`, { recursive: true });
+  }
+}
+
+clusterTest(
+  "The WAL of a removed cluster goes once the new cluster has a topic",
+  { brokerCount: 1 },
+  async (cluster) => {
+    const { dataFolder, brokers: [broker] } = cluster;
+    await loggedTopic(cluster, "former");
+    await broker.kill();
+    removeAll(cluster, "*");
+    await broker.restart();
+    await broker.terminate();
+    assert.ok(walHas(cluster, "former "));
+    assert.match(await adminText(`repair --data ${dataFolder}`), /Nothing needs a repair/);
+    await broker.restart();
+    await cluster.createTopic("former", PARTITIONS, {}, 0);
+    await broker.terminate();
+    assert.deepEqual(walNames(cluster), []);
+  },
+);
+
+for (const doubt of ["does not name its cluster", "has a topic that is still there"]) {
+  clusterTest(`The WAL of another cluster stays if it ${doubt}`, { brokerCount: 1 }, async (cluster) => {
+    const { dataFolder, brokers: [broker] } = cluster;
+    const loads = [await loggedTopic(cluster, "moved"), await loggedTopic(cluster, "other")];
+    await broker.kill();
+    using aside = temporaryFolder();
+    const moved = doubt.includes("name") ? ["moved", "other"] : ["moved"];
+    for (const name of moved) assert.ok(succeeds("mv", `${dataFolder}/${name}`, aside.path));
+    for (const path of doubt.includes("name") ? globSync(`${dataFolder}/.wal@kaas/*/manifest-*`) : []) {
+      const file = manifestFile(realDisk, dirname(path), basename(path).replace(/\.json.*/, ".json"));
+      await file.write(unfenced(realDisk), { ...(await file.readOrThrow())!, clusterId: undefined });
+    }
+    removeAll(cluster, "__cluster/{id,cluster.json*}");
+    await broker.restart();
+    await cluster.createTopic("new", 1, {}, 0);
+    await broker.terminate();
+    assert.ok(walHas(cluster, "moved "));
+    for (const name of moved) assert.ok(succeeds("mv", `${aside.path}/${name}`, dataFolder));
+    await broker.restart();
+    for (const load of loads) await load.verify();
+  });
+}
 
 clusterTest(
   "topics undelete fails for a topic with lost WAL records until kaas repair accepts the loss",
