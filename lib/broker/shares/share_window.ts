@@ -173,8 +173,9 @@ export class ShareWindow {
   acknowledge(memberId: string, all: readonly Acknowledgement[], rules: DeliveryRules, nowMs: number): Refusal | null {
     const refusal = this.#refusalOf(memberId, all);
     if (refusal !== null) return refusal;
-    this.#rewrite(all, (run, { type }) => {
-      if (type === AcknowledgeType.renew) return { ...run, dueMs: nowMs + rules.lockMs };
+    const renewals = all.filter(isRenewal);
+    if (renewals.length > 0) this.#rewrite(renewals, (run) => ({ ...run, dueMs: nowMs + rules.lockMs }));
+    this.#rewrite(all.filter((one) => !isRenewal(one)), (run, { type }) => {
       this.isDirty = true;
       if (type === AcknowledgeType.release) return released(run, rules, nowMs);
       return unlocked(run, type === AcknowledgeType.reject && rules.deadLetterTopic !== "" ? "rejected" : "done");
@@ -281,7 +282,7 @@ export class ShareWindow {
     const runs = this.#runs;
     let at = 0;
     let previousEnd = this.#startOffset;
-    for (const { first, end } of all) {
+    for (const { first, end, type } of all) {
       if (end <= this.#startOffset) continue;
       if (runs.length === 0 || Math.max(first, this.#startOffset) < previousEnd) return NOT_ACQUIRED;
       if (end > this.endOffset) return refuse(ErrorCode.INVALID_REQUEST, "These offsets have not been delivered.");
@@ -289,7 +290,8 @@ export class ShareWindow {
       for (let next = at; next < runs.length && runs[next].first < end; next++) {
         if (runs[next].memberId !== memberId) return NOT_ACQUIRED;
       }
-      previousEnd = end;
+      // A renewed record stays acquired, so the next acknowledgement may name it again.
+      if (type !== AcknowledgeType.renew) previousEnd = end;
     }
     return null;
   }
@@ -342,6 +344,10 @@ export function awaitsDeadLetter({ state }: OffsetRun): boolean {
 /** Returns whether records have used up half of their attempts, and at least two. */
 export function isNearDeliveryLimit(failedDeliveries: number, deliveryLimit: number): boolean {
   return failedDeliveries >= Math.max(2, deliveryLimit / 2);
+}
+
+function isRenewal({ type }: Acknowledgement): boolean {
+  return type === AcknowledgeType.renew;
 }
 
 function unseen(first: number, end: number): OffsetRun {

@@ -174,6 +174,16 @@ shareTest("An acquisition lock expires unless it is renewed", {}, async (world) 
   assert.equal(await b.take(), "1-1#2");
 });
 
+shareTest("A request may name a renewed offset again, but not an accepted one", {}, async (world) => {
+  await world.append(3);
+  const a = world.member("a");
+  await a.take();
+  assert.equal(await a.acknowledge([0, 0, "accept"], [0, 0, "renew"]), ErrorCode.INVALID_RECORD_STATE);
+  assert.equal(await a.acknowledge([0, 0, "renew"], [0, 0, "renew"]), 0);
+  assert.equal(await a.acknowledge([0, 1, "renew"], [1, 2, "release"]), 0);
+  assert.equal(await world.member("b").take(), "1-2#2");
+});
+
 const backoff = {
   "share.retry.backoff.ms": 1000,
   "share.retry.backoff.max.ms": 3000,
