@@ -100,7 +100,7 @@ function recoveryCommands(context: CommandContext) {
       .option("--as <NAME>", "give it another name")
       .option("--replace", "if the topic has been recreated, delete the recreated topic in the same step")
       .option("--config <NAME=VALUE>", "override one of the topic's former settings (repeatable)", collect)
-      .option("--yes", "do not ask, even if --config lets all records expire")
+      .option("--yes", "do not ask, even if --config may delete records")
       .action(async (topic, options) => await (await actions()).undelete(context, topic, options)),
     fromThePast("clone", "Make a new topic that shares the files of another.")
       .argument("<TOPIC>", "the source")

@@ -53,13 +53,13 @@ export function sizeText(bytes: number): string {
   return `${unit === 0 || value >= 100 ? Math.round(value) : Number(value.toFixed(1))} ${units[unit]}`;
 }
 
-/** Formats a duration in its largest unit: `7 milliseconds`, `1.5 hours`, `30 days`. */
+/** Formats a duration in the largest unit that is exact: `7 milliseconds`, `90 minutes`, `30 days`. */
 export function durationText(ms: number): string {
   const units: [unit: string, ms: number][] = [["day", 86_400_000], ["hour", 3_600_000], ["minute", 60_000], [
     "second",
     1000,
   ]];
-  const [unit, unitMs] = units.find(([, unitMs]) => ms >= unitMs) ?? ["millisecond", 1];
+  const [unit, unitMs] = units.find(([, unitMs]) => ms >= unitMs && ms % unitMs === 0) ?? ["millisecond", 1];
   return new Intl.NumberFormat("en", { style: "unit", unit, unitDisplay: "long" }).format(ms / unitMs);
 }
 

@@ -45,7 +45,7 @@ const ROWS = {
   "topics deleted": KEEPS,
   "topics undelete": async (sites) => {
     const line = "topics undelete gone --config retention.ms=7";
-    return online(await withDeletedTopic(sites), line, /All records of gone are older/, "topics deleted");
+    return online(await withDeletedTopic(sites), line, /gone: records older than 7 milliseconds may/, "topics deleted");
   },
   "topics clone": KEEPS,
   "topics restore": PREVIEWS,

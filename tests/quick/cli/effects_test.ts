@@ -28,6 +28,7 @@ const ofAll = "configs alter --all-brokers";
 const CHANGES = [
   [forever, [], "topics alter t --config retention.ms=7", /older than 7 milliseconds .* about 100 of 100/],
   [forever, [], "topics alter t --config retention.ms=7d", /older than 7 days .* about 60 of 100/],
+  [forever, [], "topics alter t --config retention.ms=50h", /older than 50 hours .*whole segment .* possibly later/s],
   [forever, [], "topics alter t --config retention.ms=31d", null],
   [forever, [], "topics alter t --delete retention.ms", /older than 7 days .* about 60 of 100/],
   [forever, [], "configs alter --topic t --delete retention.ms", /about 60 of 100/],
@@ -50,8 +51,13 @@ const CHANGES = [
   [{}, ["configs alter --broker 0 --set log.retention.ms=-1"], `${ofAll} --set log.retention.ms=7`, null],
   [forever, ["topics delete t --yes"], `${ofAll} --set delete.topic.retention.ms=0`, /topic t, which was deleted/],
   [forever, ["topics delete t --yes"], `${ofAll} --set delete.topic.retention.ms=1h`, null],
-  [forever, ["topics delete t --yes"], "topics undelete t --config retention.ms=7", /All records of t are older/],
-  [forever, ["topics delete t --yes"], "topics undelete t --config retention.ms=60d", null],
+  [forever, ["topics delete t --yes"], "topics undelete t --config retention.ms=7", /older than 7 milliseconds may/],
+  [forever, ["topics delete t --yes"], "topics undelete t --config retention.ms=1h", /older than 1 hour may be/],
+  [forever, ["topics delete t --yes"], "topics undelete t --config retention.bytes=1k", /newest 1 KiB .* may be/],
+  [forever, ["topics delete t --yes"], "topics undelete t --config cleanup.policy=compact", /compaction .* may be/],
+  [compact, ["topics delete t --yes"], "topics undelete t --config cleanup.policy=delete", /retention .* may be/],
+  [compact, ["topics delete t --yes"], "topics undelete t --config delete.retention.ms=0", /compaction .* may be/],
+  [forever, ["topics delete t --yes"], "topics undelete t --config retention.ms=-1 --config segment.ms=1h", null],
 ];
 
 for (const [settings, before, change, says] of CHANGES) {
@@ -94,6 +100,18 @@ Deno.test("A dry run, and a change with --yes, say how many records go", async (
   for (const flag of ["--dry-run", "--yes"]) {
     const { code, err } = await tryAdmin(`configs alter --topic t --delete retention.ms ${flag}`, wire);
     assert.match(err, /about 60 of 100 records/);
+    assert.equal(code, 0);
+  }
+});
+
+Deno.test("A restore and a clone say which records their --config may remove", async () => {
+  await using wire = await WireBroker.start();
+  await wire.createTopic("t", forever);
+  await fill(wire, "t");
+  await admin("snapshots create s", wire);
+  for (const line of ["topics restore t --snapshot s", "topics clone t u", "topics restore t --snapshot s --execute"]) {
+    const { code, err } = await tryAdmin(`${line} --config retention.ms=1h`, wire);
+    assert.match(err, /records older than 1 hour may be deleted/);
     assert.equal(code, 0);
   }
 });

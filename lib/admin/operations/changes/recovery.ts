@@ -5,7 +5,7 @@ import { ACCEPT_DATA_LOSS } from "../../../base/advice.ts";
 import { CommandFailure, UsageError } from "../../../base/command_errors.ts";
 import { counted } from "../../../base/counted.ts";
 import { ErrorCode } from "../../../base/errors.ts";
-import { durationText, tableLines } from "../../../base/text_table.ts";
+import { tableLines } from "../../../base/text_table.ts";
 import { activeGroupsText } from "../../../broker/backup/snapshots/active_groups.ts";
 import type { CloneReport } from "../../../broker/backup/snapshots/topic_recovery.ts";
 import type { TopicRestoreReport } from "../../../broker/backup/topic_restore.ts";
@@ -14,7 +14,8 @@ import { restoreBackedUpTopic } from "../backup.ts";
 import { restoreLines, retentionLines } from "../restore_text.ts";
 import { cloneTopic, deletedTopicLines, listDeletedTopics, undeleteTopic } from "../snapshots.ts";
 import type { Plan, Progress } from "./plan.ts";
-import { countAfter, SOON_MS, type Span, spansOf } from "./record_counts.ts";
+import { countAfter, type Span, spansOf } from "./record_counts.ts";
+import { endangeredRecords } from "./removed_records.ts";
 import { configsOf, type Settings } from "./settings.ts";
 
 const LIFTED_RETENTION =
@@ -58,17 +59,23 @@ export async function planUndeletion(client: ClusterClient, params: Undeletion):
     );
   }
   const order = { topic, topicId: found[0].topicId, newName, replaces, configs: configsOf(params.settings) };
-  const retentionMs = Number(order.configs.find(({ name }) => name === "retention.ms")?.value);
-  // No record is newer than the deletion, and the deleted topic goes once it is back.
-  const expires = retentionMs >= 0 && found[0].deletedMs + retentionMs < Date.now() + SOON_MS;
+  // The deleted topic goes once it is back, so no copy of these records stays.
+  const endangered = endangeredRecords(order.configs).map((text) =>
+    `${newName}: records ${text} may be deleted for good.`
+  );
   return {
     subject: `the deleted topic ${topic}`,
-    loss: !expires ? null : {
-      question: `Let the records of ${topic} expire?`,
-      effects: [`All records of ${topic} are older than ${durationText(retentionMs)}, and are deleted for good.`],
+    loss: endangered.length === 0 ? null : {
+      question: `Undelete ${topic} with settings that may delete its records?`,
+      effects: [
+        ...endangered,
+        "To have them counted first, undelete the topic without these settings, and then alter it.",
+      ],
     },
     effects: [
-      `${topic} comes back with its records, its settings and its groups' offsets.`,
+      endangered.length === 0
+        ? `${topic} comes back with its records, its settings and its groups' offsets.`
+        : `${topic} comes back with the records that these settings keep, its other settings and its groups' offsets.`,
       ...isTaken ? [`The present ${newName} is deleted.`] : [],
       LIFTED_RETENTION,
     ],
@@ -79,9 +86,12 @@ export async function planUndeletion(client: ClusterClient, params: Undeletion):
       return {
         result,
         lines: [`topic ${newName} is back with ${counted(result.partitions, "partition")}`, ...retentionLines(result)],
-        warnings: result.leftGroupCount
-          ? [`The offsets of ${left} are lost: keeping them needs Read on the group and on ${newName}.`]
-          : [],
+        warnings: [
+          ...endangered,
+          ...result.leftGroupCount
+            ? [`The offsets of ${left} are lost: keeping them needs Read on the group and on ${newName}.`]
+            : [],
+        ],
       };
     },
   };
@@ -142,6 +152,8 @@ export async function planCopy(client: ClusterClient, params: Copy): Promise<Pla
   const spans = replaced ? await spansOf(client, replaced) : null;
   const dropped = trial ? droppedLines(trial, spans) : [];
   const givenUp = "backup" in from && from.acceptsLosses ? ["The records that the backup lacks are given up."] : [];
+  // The source of a copy keeps these records, so they alone are no reason to ask.
+  const endangered = endangeredRecords(order.configs).map((text) => `${newName}: records ${text} may be deleted.`);
   return {
     subject: `topic ${topic}`,
     loss: !replaced || isDryRun ? null : {
@@ -152,12 +164,14 @@ export async function planCopy(client: ClusterClient, params: Copy): Promise<Pla
     effects: [
       ..."backup" in from && from.backup ? [`What was written after base backup ${from.backup} is left out.`] : [],
       ...givenUp,
+      ...endangered,
       LIFTED_RETENTION,
     ],
     basis: replaced?.topicId,
     async run(progress) {
       const done = isDryRun ? trial! : await attempt(false, progress);
-      return { result: done.report, lines: done.lines(droppedLines(done, spans)), warnings: done.warnings };
+      const warnings = [...done.warnings ?? [], ...endangered];
+      return { result: done.report, lines: done.lines(droppedLines(done, spans)), warnings };
     },
   };
 }

@@ -28,6 +28,15 @@ const SETTINGS = [
 ] as const;
 type Settings = InForce<(typeof SETTINGS)[number]>;
 
+/** Kinds of records, each as the rest of a sentence that begins with "Records". */
+const RECORDS = {
+  olderThan: (ms: number): string => `older than ${durationText(ms)}`,
+  beyond: (bytes: number): string => `beyond the newest ${sizeText(bytes)} of each partition`,
+  outdated: "that compaction finds outdated",
+  tiered: "that only tiered storage has",
+};
+const BY_SEGMENT = "Records go only when their whole segment is cleaned up, so possibly later.";
+
 /** How much a topic keeps. Infinity is no limit, and NaN a default that the caller may not see. */
 interface Limits {
   readonly ageMs: number;
@@ -89,9 +98,31 @@ export async function removedRecords(
     }
   }
   const names = shortList([...losses.keys()]).join(", ");
-  const effects = shortList([...losses.values()].flat(), 20);
+  const effects = [...shortList([...losses.values()].flat(), 20), BY_SEGMENT];
   const loss = losses.size === 0 ? null : { question: `Delete records of ${names}?`, effects, isEstimate: true };
   return { loss, limits: loss ? [] : [...limits] };
+}
+
+/**
+ * Returns the kinds of records that settings may remove from a topic that comes back. Neither its former settings nor
+ * its records' timestamps can be read before it is back, so every limit counts.
+ */
+export function endangeredRecords(configs: readonly { readonly name: string; readonly value: string }[]): string[] {
+  const given: Partial<Settings["after"]> = Object.fromEntries(configs.map(({ name, value }) => [name, value]));
+  const policy = given["cleanup.policy"];
+  const { ageMs, bytes, formerValueMs, tombstoneMs } = limitsOf(
+    { ...given, "cleanup.policy": policy ?? "compact,delete" } as Settings["after"],
+  );
+  const keepsTiered = /^true$/i.test(given["remote.storage.enable"] ?? "") ||
+    /^false$/i.test(given["remote.log.delete.on.disable"] ?? "");
+  return [
+    Number.isFinite(ageMs) && RECORDS.olderThan(ageMs),
+    Number.isFinite(bytes) && RECORDS.beyond(bytes),
+    policy !== undefined && [ageMs, bytes].some(Number.isNaN) && "that pass its retention limits",
+    (policy?.includes("compact") || [formerValueMs, tombstoneMs].some(Number.isFinite)) && RECORDS.outdated,
+    (given["remote.storage.enable"] ?? given["remote.log.delete.on.disable"]) !== undefined && !keepsTiered &&
+    RECORDS.tiered,
+  ].filter((text) => text !== false);
 }
 
 /** Returns the harm of adding partitions to a topic, with the settings that it has after `changes`. */
@@ -171,20 +202,20 @@ function rulesOf(client: ClusterClient, before: Limits, after: Limits): Rule[] {
   const rules: (Rule | false)[] = [
     Number.isNaN(after.ageMs) && { text: "older than the brokers' default", count: () => Promise.resolve(null) },
     after.ageMs < before.ageMs && {
-      text: `older than ${durationText(after.ageMs)}`,
+      text: RECORDS.olderThan(after.ageMs),
       count: (spans) => countBefore(client, spans, Math.max(0, Date.now() + SOON_MS - after.ageMs)),
     },
     after.bytes < before.bytes && {
-      text: `beyond the newest ${sizeText(after.bytes)} of each partition`,
+      text: RECORDS.beyond(after.bytes),
       // Brokers report only the bytes on the volume.
       count: async (spans) => before.isTiered ? null : await countBeyond(client, spans, after.bytes),
     },
     Math.min(compaction.formerValueMs, compaction.tombstoneMs) < Infinity && {
-      text: "that compaction finds outdated",
+      text: RECORDS.outdated,
       count: (spans) => countCompacted(client, spans, compaction),
     },
     after.dropsTiered && !before.dropsTiered && {
-      text: "that only tiered storage has",
+      text: RECORDS.tiered,
       count: (spans) => countBefore(client, spans, EARLIEST_LOCAL),
     },
   ];
