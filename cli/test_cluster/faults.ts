@@ -39,6 +39,34 @@ interface Attempt {
 /** Those of brokers, also before they have logged in, and of the client that loads the fixtures. */
 const OWN_CLIENT_IDS: readonly (string | null)[] = ["kaas", "kaas-admin"];
 
+/** The APIs whose requests name topics, and need a permission on each. */
+const TOPIC_APIS: readonly string[] = [
+  "AddPartitionsToTxn",
+  "AlterConfigs",
+  "AlterShareGroupOffsets",
+  "CreatePartitions",
+  "CreateTopics",
+  "DeleteRecords",
+  "DeleteShareGroupOffsets",
+  "DeleteTopics",
+  "DescribeConfigs",
+  "DescribeProducers",
+  "DescribeShareGroupOffsets",
+  "DescribeTopicPartitions",
+  "Fetch",
+  "IncrementalAlterConfigs",
+  "ListOffsets",
+  "Metadata",
+  "OffsetCommit",
+  "OffsetDelete",
+  "OffsetFetch",
+  "OffsetForLeaderEpoch",
+  "Produce",
+  "ShareAcknowledge",
+  "ShareFetch",
+  "TxnOffsetCommit",
+];
+
 export class Faults {
   #rules: Rule[] = [];
   /** Rises with each change of the rules, so that a fetch session checks its topics again. */
@@ -49,9 +77,19 @@ export class Faults {
 
   /** @throws {Error} if the rule could never have an effect */
   add(fault: Fault): void {
-    const { api, error, applied, delayMs, loseResponse } = fault;
+    const { api, topic, error, applied, delayMs, loseResponse } = fault;
     if (api !== undefined && !this.#apis.has(api)) {
       throw new Error(`unknown api ${api}, expected one of ${[...this.#apis].sort().join(", ")}`);
+    }
+    if (topic !== undefined && !/^[\w.-]+$/.test(topic)) {
+      throw new Error(`the fault would never match, since ${JSON.stringify(topic)} is not the name of a topic`);
+    }
+    if (topic !== undefined && api !== undefined && !TOPIC_APIS.includes(api)) {
+      throw new Error(
+        `the fault would never match, since ${api} is not handled by topic: leave topic out, or use one of ${
+          TOPIC_APIS.join(", ")
+        }`,
+      );
     }
     if (error === undefined && delayMs === 0 && !loseResponse) throw new Error("give error, delayMs or loseResponse");
     if (error !== undefined && api === undefined) throw new Error("an error needs an api, such as Produce");
@@ -166,7 +204,9 @@ async function spoiled(
   for (const { topic, error, applied } of hits.filter(({ error }) => error !== undefined)) {
     const errorCode = ErrorCode[error as keyof typeof ErrorCode];
     const isOfTopic = (part: Part) =>
-      [part.name, part.topic, part.topicName, topics.getById(`${part.topicId}`)?.name].includes(topic);
+      [part.name, part.topic, part.topicName, part.resourceName, topics.getById(`${part.topicId}`)?.name].includes(
+        topic,
+      );
     const isMeant = topic === undefined ? null : isOfTopic;
     const spoilt = withError(response, errorCode, isMeant, applied ? "lowest" : "denied");
     // Some requests need no permission.

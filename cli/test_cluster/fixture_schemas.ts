@@ -78,7 +78,13 @@ export class FixtureSchemas {
       }
       if (named === undefined || content === null) continue;
       const own = [ofTopic, ...marks.values()].find((one) => one?.digest === named.digest);
-      if (own === undefined) throw new Error(`the ${part} has schema ${named.id}, which is not in the folder schemas`);
+      if (own === undefined) {
+        const source = typeof named.id === "number" ? ` with "kaas schemas show --id ${named.id}"` : "";
+        throw new Error(
+          `the ${part} has schema ${named.id}, which is not in the folder schemas. Export it from the records' cluster${source}, ` +
+            `and save it there as ${topic}-${part}.avsc, .proto or .json, or under any other name if it is an older version`,
+        );
+      }
       // A GUID follows from the schema's text, and is the same everywhere.
       if (typeof named.id !== "number") continue;
       record[MARK_FIELDS[part]] = { ...named, id: own.id };

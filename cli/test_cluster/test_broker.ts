@@ -11,6 +11,7 @@ import { resolveSettings, type StartSettings } from "../broker_settings.ts";
 import type { Params } from "./calls.ts";
 import type { Faults } from "./faults.ts";
 import type { Machine } from "./machine.ts";
+import { rejoining } from "./rejoining.ts";
 
 export type Settings = Params<"start">["settings"];
 
@@ -69,7 +70,7 @@ export class TestBroker {
       locks,
       instruments: {
         coordinatorClock,
-        wrap: (handlers, broker) => faults.wrap(handlers, broker),
+        wrap: (handlers, broker) => faults.wrap(handlers.map(rejoining), broker),
         attach: (attached) => internals = attached,
       },
     }).catch((error) => machine.switchOff().then(() => Promise.reject(error)));

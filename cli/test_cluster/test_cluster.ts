@@ -186,7 +186,14 @@ export class TestCluster implements AsyncDisposable {
 
   async advanceClock({ ms }: Params<"advanceClock">): Promise<void> {
     this.#requireBroker(0);
+    // A tombstone's delete.retention.ms begins with the first compaction that sees it.
+    await this.#maintainLogs();
     this.#clock.skip(ms);
+    await this.#maintainLogs();
+  }
+
+  /** Applies retention and compaction. */
+  async #maintainLogs(): Promise<void> {
     for (const { internals: { broker, maintainLogs } } of this.#brokers.values()) {
       // After a jump of the wall clock, a broker does nothing until it has renewed its session.
       await broker.session.confirm();

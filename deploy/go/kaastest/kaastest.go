@@ -28,7 +28,7 @@ type Topic struct {
 	Config     map[string]any `json:"config,omitempty"`
 }
 
-// Fault says which requests go wrong, and how. What is left out matches all requests.
+// Fault says which requests go wrong, and how. What is left out matches all requests, but Error needs API.
 type Fault struct {
 	// API is Kafka's name, such as "Produce".
 	API    string `json:"api,omitempty"`

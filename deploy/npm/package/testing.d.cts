@@ -30,7 +30,7 @@ export interface RefusalOptions {
   readonly error?: string;
 }
 
-/** Which requests of clients go wrong, and how. What is left out matches all requests. */
+/** Which requests of clients go wrong, and how. What is left out matches all requests, but `error` needs `api`. */
 export interface Fault {
   /** Kafka's name, such as `Produce`, `Fetch` or `OffsetCommit`. */
   readonly api?: string;

@@ -79,7 +79,10 @@ class Kaas:
         lose_response: bool | None = None,
         delay_ms: int | None = None,
     ) -> None:
-        """Makes requests go wrong. `api` and `error` take Kafka's names; what is left out matches all requests."""
+        """Makes requests go wrong. `api` and `error` take Kafka's names.
+
+        What is left out matches all requests, but `error` needs `api`.
+        """
         effect = {"error": error, "applied": applied, "loseResponse": lose_response, "delayMs": delay_ms}
         self._call("addFault", api=api, topic=topic, broker=broker, times=times, **effect)
 

@@ -28,6 +28,7 @@ const REQUESTS = {
   DeleteRecords: [{ topics: topics({ offset: 0 }), timeoutMs: 60_000 }],
   CreateTopics: [{ topics: topics(), timeoutMs: 60_000 }],
   DeleteTopics: [{ topicNames: ["a", "b"], timeoutMs: 60_000 }, 5],
+  DescribeConfigs: [{ resources: ["a", "b"].map((resourceName) => ({ resourceType: 2, resourceName })) }],
   FindCoordinator: [{ coordinatorKeys: ["g"] }],
   JoinGroup: [{ groupId: "g", sessionTimeoutMs: 60_000 }],
   SyncGroup: [{ groupId: "g" }],
@@ -147,11 +148,13 @@ Deno.test("A rule for one broker leaves the others alone", async () => {
 
 Deno.test("advanceClock compacts a topic that has only cleanup.policy=compact, each time", async () => {
   await using kaas = await startTestBroker({ topics: [{ name: "t", config: { "cleanup.policy": "compact" } }] });
-  const after = async (...lines) => {
+  const after = async (ms, ...lines) => {
     await kaas.kaas("produce t -f %k=%v\\n --tombstones", lines.map((line) => `${line}\n`).join(""));
-    await kaas.call("advanceClock", { ms: 30 * 864e5 });
+    await kaas.call("advanceClock", { ms });
     return (await kaas.kaas("consume t -f %k=%v\\n")).trim().split("\n");
   };
-  assert.deepEqual(await after("a=1", "a=2", "b=1", "b=", "z=1"), ["a=2", "b=", "z=1"]);
-  assert.deepEqual(await after("z=2"), ["a=2", "z=2"]);
+  assert.deepEqual(await after(3_600_000, "a=1", "a=2", "b=1", "b=", "z=1"), ["a=2", "b=", "z=1"]);
+  assert.deepEqual(await after(30 * 864e5, "z=2"), ["a=2", "z=2"]);
+  assert.deepEqual(await after(2 * 864e5, "a=", "z=3"), ["z=3"], "one advance is enough for a tombstone");
+  assert.deepEqual(await after(2 * 864e5, "z="), ["z="], "the last record stays");
 });

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { denoArguments } from "../../../deploy/build/deno_flags.ts";
+import { ErrorCode } from "../../../lib/base/errors.ts";
 import { WireClient } from "../../support/brokers/wire_broker.ts";
 import { LooseClient } from "../../support/clients/loose_client.ts";
 import { RawClient } from "../../support/clients/raw_client.ts";
@@ -95,6 +96,40 @@ Deno.test("A client that lives on sees nothing of a cluster that is not ready ye
   assert.deepEqual([...seen], ["2 brokers, 3 partitions"]);
 });
 
+Deno.test("A member that has outlived its group is told to join again", async () => {
+  await using kaas = await startTestBroker();
+  using client = await LooseClient.connect(kaas.port);
+  const unchanged = { instanceId: null, rackId: null, rebalanceTimeoutMs: -1, subscribedTopicNames: null };
+  const fields = { groupId: "g", memberId: "m", memberEpoch: 3, ...unchanged };
+  const APIS = {
+    ConsumerGroupHeartbeat: { subscribedTopicRegex: null, serverAssignor: null, topicPartitions: null },
+    ShareGroupHeartbeat: {},
+    StreamsGroupHeartbeat: { topology: null, activeTasks: null, standbyTasks: null, warmupTasks: null },
+  };
+  for (const [api, more] of Object.entries(APIS)) {
+    const beat = async () => (await client.call(api, { ...fields, ...more })).errorCode;
+    assert.equal(await beat(), ErrorCode.UNKNOWN_MEMBER_ID, api);
+    await kaas.call("addFault", { api, error: "GROUP_ID_NOT_FOUND" });
+    assert.equal(await beat(), ErrorCode.GROUP_ID_NOT_FOUND, api);
+  }
+});
+
+Deno.test("A fixture's older schema can have any other name", async () => {
+  await using source = await startTestBroker();
+  const newer = ORDER.replace("}]", '},{"name":"note","type":"string","default":""}]');
+  for (const schema of [ORDER, newer]) {
+    await source.kaas("schemas register orders-value - --type avro", schema);
+    await source.kaas("produce orders --schema orders-value", '{"cents":5}\n');
+  }
+  using folder = fixtures({
+    "orders.jsonl": await source.kaas("consume orders --json"),
+    "schemas/orders-value.avsc": await source.kaas("schemas show orders-value"),
+    "schemas/orders-v1.avsc": await source.kaas("schemas show --id 1"),
+  });
+  await using kaas = await startTestBroker({ fixtures: folder.path });
+  assert.equal(await kaas.kaas("consume orders"), await source.kaas("consume orders"));
+});
+
 Deno.test("What kaas consume --json has printed elsewhere is a fixture, although its schema gets another ID", async () => {
   await using source = await startTestBroker();
   await source.kaas("schemas register first - --type avro", '"int"');
@@ -128,7 +163,10 @@ Deno.test("A wrong option, fixture or call gets an error that names it", async (
       [{ "a.jsonl": '{"value":"1"}\n{"vaule":"2"}' }, /a\.jsonl, line 2: unknown field "vaule"/],
       [{ "a.jsonl": '{"value":"1","partition":1}', "topics.json": '[{"name":"a","partitions":1}]' }, /partition 1/],
       [{ "a.jsonl": '{"value":{"cent":1}}', "schemas/a-value.avsc": ORDER }, /a\.jsonl, line 1: .*does not match/],
-      [{ "a.jsonl": '{"value":"1","valueSchema":{"id":7,"digest":"0"}}' }, /schema 7, which is not in the folder/],
+      [
+        { "a.jsonl": '{"value":"1","valueSchema":{"id":7,"digest":"0"}}' },
+        /schema 7, which is not in the folder.*kaas schemas show --id 7.*any other name/,
+      ],
       [{ "schemas/a-value.avsc": "{}" }, /a-value\.avsc: /],
     ]
   ) {
@@ -140,6 +178,10 @@ Deno.test("A wrong option, fixture or call gets an error that names it", async (
   await refuses("addFault", { api: "produce", error: "NOT_CONTROLLER" }, /unknown api produce, .*Produce/);
   await refuses("addFault", { api: "Produce", error: "OOPS" }, /OOPS, which is not the name of a Kafka error/);
   await refuses("addFault", { api: "Produce" }, /give error, delayMs or loseResponse/);
+  for (const api of ["EndTxn", "JoinGroup", "ElectLeaders"]) {
+    await refuses("addFault", { api, topic: "t", delayMs: 1 }, new RegExp(`never match, since ${api} .* topic`));
+  }
+  await refuses("addFault", { topic: "t*", delayMs: 1 }, /never match, since "t\*" is not .* topic/);
   await refuses("addFault", { broker: 1, delayMs: 1 }, /there is no broker 1/);
   await refuses("leaderOf", { topic: "t", partition: 1 }, /no partition t\/1/);
   await refuses("startBroker", {}, /broker 0 is running/);
