@@ -7,6 +7,7 @@ import { RecordDecoder } from "../../lib/admin/schemas/record_decoder.ts";
 import { finishesWithin, sleep, systemClock } from "../../lib/base/clock.ts";
 import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
 import { counted } from "../../lib/base/counted.ts";
+import { ErrorCode } from "../../lib/base/errors.ts";
 import type { ClusterClient } from "../../lib/network/client/cluster_client.ts";
 import { LATEST, offsetsAt } from "../../lib/network/client/offsets.ts";
 import { type Position, type ReadRecord, RecordReader } from "../../lib/network/client/record_reader.ts";
@@ -50,7 +51,7 @@ const WAIT_STEP_MS = 50;
 export async function consume(context: CommandContext, names: readonly string[], options: ConsumeOptions) {
   const { terminal, streams } = context;
   const { group: groupId, count = Infinity } = options;
-  const from = parsePosition(terminal, "--from", options.from ?? "start", Date.now());
+  let from = parsePosition(terminal, "--from", options.from ?? "start", Date.now());
   const follows = options.follow || options.wait !== undefined || (from === "end" && options.until === undefined);
   const until = follows ? null : parsePosition(terminal, "--until", options.until ?? "end", Date.now());
   // A group's offset cannot skip some records and keep others, so there a time is only a position.
@@ -73,13 +74,16 @@ export async function consume(context: CommandContext, names: readonly string[],
     throw new UsageError(["--timeout: limits each response of a broker; to limit the time for records, give --wait"]);
   }
   await withCluster(context, options, async (client) => {
+    const isOver = deadlineOf(options);
+    // All records of a topic that appears later are new.
+    if (options.wait !== undefined && await awaitTopics(client, names, isOver) && from === "end") from = "start";
     await refuseTimeAsOffset(client, names, "--from", from);
     await refuseTimeAsOffset(client, names, "--until", until);
     output.prepare = preparation(client, terminal, options, { period, filter });
     if (options.shareGroup !== undefined) {
       const member = new ShareMember(client, options.shareGroup, await topicsAndPartitions(client, names, "TOPIC"));
       await member.begin(from);
-      return await consumeQueue(context, member, output, follows, deadlineOf(options));
+      return await consumeQueue(context, member, output, follows, isOver);
     }
     const leaders = client.leaders();
     const { clock } = leaders;
@@ -109,7 +113,6 @@ export async function consume(context: CommandContext, names: readonly string[],
       }
       return true;
     };
-    const isOver = deadlineOf(options);
     try {
       while (signal === null && output.count < count) {
         await member?.keepUp();
@@ -150,6 +153,19 @@ export async function consume(context: CommandContext, names: readonly string[],
 function deadlineOf({ wait = Infinity }: ConsumeOptions): () => boolean {
   const endMs = systemClock.monotonicMs() + 1000 * wait;
   return () => systemClock.monotonicMs() >= endMs;
+}
+
+/** Waits until the topics exist, or the time is over. Returns whether all of them were missing at first. */
+async function awaitTopics(client: ClusterClient, names: readonly string[], isOver: () => boolean): Promise<boolean> {
+  const wanted = [...new Set(names.map((name) => name.split(":")[0]))];
+  const countMissing = async (): Promise<number> =>
+    (await client.metadata(wanted)).topics.filter(({ errorCode }) => errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+      .length;
+  const atFirst = await countMissing();
+  for (let missing = atFirst; missing > 0 && !isOver(); missing = await countMissing()) {
+    await sleep(systemClock, UNASSIGNED_PAUSE_MS);
+  }
+  return atFirst === wanted.length;
 }
 
 /** Times in ms since 1970. The end is exclusive. */

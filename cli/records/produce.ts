@@ -68,7 +68,13 @@ export async function produce(
     let creation: Promise<unknown> | undefined;
     // A file that is refused leaves no new topic behind.
     const requireTopic = () =>
-      creation ??= createIfMissing(client, leaders.clock, topic).then(() => leaders.partitionsOf(topic));
+      creation ??= awaitTopic(client, leaders.clock, topic, !options.keepPartitions).then((isFound) => {
+        if (isFound || !options.keepPartitions) return leaders.partitionsOf(topic);
+        throw new CommandFailure(
+          `there is no topic ${topic}. For --keep-partitions, create it with as many partitions as the source has: ` +
+            `kaas topics create ${topic} --partitions N`,
+        );
+      });
     const writer = new RecordWriter(leaders, systemRandom, topic, Compression[options.compression ?? "none"]);
     const bar = new ProgressBar(terminal, leaders.clock, inputs.reduce((sum, { size }) => sum + size, 0));
     const refuseExpired = expiryCheck(client, leaders.clock, topic, requireTopic);
@@ -161,11 +167,11 @@ function textRulesOf({ format = DEFAULT_FORMAT, json, whole, raw, tombstones, ke
 }
 
 /** A topic that is still being created looks like one that the broker will not create, so this waits only briefly. */
-async function createIfMissing(client: ClusterClient, clock: Clock, name: string): Promise<void> {
-  await until(clock, async () => {
+function awaitTopic(client: ClusterClient, clock: Clock, name: string, mayCreate: boolean): Promise<boolean> {
+  return until(clock, async () => {
     const { topics: [{ errorCode }] } = await client.any(metadataRequest, metadataResponse, {
       topics: [{ name, topicId: ZERO_UUID }],
-      allowAutoTopicCreation: true,
+      allowAutoTopicCreation: mayCreate,
       includeTopicAuthorizedOperations: false,
     });
     return !isRetriable(errorCode);

@@ -262,6 +262,22 @@ Deno.test("kaas consume --wait ends at its deadline, or with the record that it 
   assert.equal(await waiting.output(), "pong\n");
 });
 
+Deno.test("kaas consume --wait waits for a missing topic", async () => {
+  await using wire = await WireBroker.start();
+  const { start, says, fails } = commandsOf(wire);
+  const waiting = start("consume later -n 1 --wait 1h");
+  await fails(1, /there is no topic nope/, "consume nope -n 1 --wait 500ms");
+  await says("produce later", "pong");
+  assert.equal(await waiting.output(), "pong\n");
+});
+
+Deno.test("kaas produce --keep-partitions refuses a missing topic, and does not create it", async () => {
+  await using wire = await WireBroker.start();
+  const { fails } = commandsOf(wire);
+  await fails(1, /kaas topics create copy/, "produce copy --json --keep-partitions", '{"value":"v","partition":1}');
+  await fails(1, /there is no topic copy/, "consume copy");
+});
+
 Deno.test("kaas consume commits into a pipe only if it is told how much the reader takes", async () => {
   await using wire = await WireBroker.start();
   const { says } = commandsOf(wire);
