@@ -321,7 +321,9 @@ Deno.test("A restored topic with expired records gets unlimited retention, unles
     assert.ok(out.includes(`topics alter ${topic} --config retention.ms=${HOUR_MS} --config retention.bytes=1`), out);
   }
   await site.wire.deleteTopic("deleted");
-  for (const command of ["topics clone t x", "topics undelete deleted --as x", "topics clone t x --from backup"]) {
+  for (
+    const command of ["topics clone t x", "topics undelete deleted --as x --yes", "topics clone t x --from backup"]
+  ) {
     await assertRefused(/retention.ms/, `${command} --config retention.ms=-5`, site.wire);
     const conflict = "--config remote.storage.enable=true --config cleanup.policy=compact";
     await assertRefused(/cannot be combined/, `${command} ${conflict}`, site.wire);
