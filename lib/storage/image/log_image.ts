@@ -12,6 +12,7 @@ import { buildEndTransactionMarker } from "../../protocol/records/control.ts";
 import { writeSynced } from "../../volume/disk/atomic_replace.ts";
 import { copyFile, linkOrCopy } from "../../volume/disk/copy_file.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
+import { createMarker } from "../../volume/disk/marker_file.ts";
 import { type StoredShare, writeShares } from "../log/share_store.ts";
 import { type AbortedTransaction, AbortedTransactions } from "../segment/aborted_transactions.ts";
 import { Fingerprint } from "../segment/fingerprint.ts";
@@ -157,7 +158,6 @@ export async function writeLog(
   const lastName = logNameOf({ epoch, baseOffset: logEndOffset });
   const files = [
     { path: `${folder}/${lastName}`, bytes: concatenate(batches) },
-    { path: `${folder}/${BEGUN_NAME}`, bytes: new Uint8Array() },
     manifestFile(folder, { epoch, highWatermark, logStartOffset, fingerprintEpoch: epoch, others: {} }),
     snapshotFile(folder, { entries: () => producers, undecided }, {
       offset: logEndOffset,
@@ -187,6 +187,7 @@ export async function writeLog(
     ...cleaner ? [cleanerCheckpointFile(folder, cleaner)] : [],
   ];
   await settleAll(files.map((file) => writeSynced(disk, file.path, file)));
+  await createMarker(disk, `${folder}/${BEGUN_NAME}`);
   const shares = image.shares.filter(({ groupId }) => detachment?.groups?.includes(groupId) ?? true);
   await writeShares({ disk, folder, epoch, endOffset: highWatermark }, shares);
   await disk.syncFolder(folder);
