@@ -1,6 +1,7 @@
 /** A base backup has all that the incremental backups before it had, also if the volume cannot supply it. */
 
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { INCREMENT, type Site, Sites, textOf, transaction } from "../../support/backup/sites.ts";
 import { archived, pathsIn, write } from "../../support/backup/support.ts";
 import { admin, tryAdmin } from "../../support/processes/admin.ts";
@@ -79,15 +80,13 @@ Deno.test("A segment is healed from a base backup that has kept its offline part
 
 Deno.test("Damage that a base backup finds does not replace the records of the incremental backups", async () => {
   await using sites = new Sites();
-  const site = await siteWithIncrements(sites);
-  const [path] = pathsIn(`${site.data}/t/0`, /\.log$/);
-  const bytes = Deno.readFileSync(path);
-  const position = bytes.length - 10;
-  using file = Deno.openSync(path, { write: true });
-  file.seekSync(position, Deno.SeekMode.Start);
-  file.writeSync(Uint8Array.of(~bytes[position]));
-  await admin("backup run", site);
-  assert.equal(await textOf(await sites.restored()), "abCdE");
+  const first = await siteWithIncrements(sites);
+  await first.stop();
+  const [path] = pathsIn(`${first.data}/t/0`, /\.log$/);
+  const bytes = readFileSync(path);
+  Deno.writeFileSync(path, bytes.with(bytes.indexOf("d    "), 0));
+  const { id } = await admin("backup run", await sites.start(first.data));
+  assert.equal(await textOf(await sites.restored(`--backup ${id}`)), "abCdE");
 });
 
 Deno.test("A base backup keeps a vanished topic that only the incremental backups have", async () => {
