@@ -84,8 +84,8 @@ const ROWS = {
   "delete-records": async (sites) => {
     const line = "delete-records --topic t --before-offset 1";
     const row = online(await withTopic(sites), line, /t\/0: the records before offset 1/, "topics describe t");
-    // The rest of the description has rates, which change by themselves.
-    return { ...row, state: async () => (await row.state())[0].partitions[0].logStartOffset };
+    // Rates change by themselves.
+    return { ...row, state: async () => JSON.stringify(await row.state()).replace(/(?<=PerSecond":)[^,}]+/g, "0") };
   },
   "users list": KEEPS,
   "users create": KEEPS,

@@ -227,13 +227,20 @@ Deno.test("Without a terminal, admin commands print plain text in a fixed order"
     assert.match(await says(`admin ${command}`), /alfa.*zulu/s);
   }
   // Rates and ages change by themselves, and with them the widths of their columns.
-  const withoutFigures = (text) => text.replace(/ +([\d.]+( (Ki)?B)?|-)(?=\s)/g, " N").replace(/ +/g, " ");
+  const withoutFigures = (text) => {
+    let titles: string[] = [];
+    return text.split("\n").map((line) => {
+      const cells = line.trim().split(/ {2,}/);
+      if (!/[a-z\d]/.test(line)) return titles = cells;
+      return cells.map((cell, at) => ["IN/S", "OUT/S", "SECONDS", "STILL"].includes(titles[at]) ? "N" : cell);
+    });
+  };
   for (
     const command of ["topics describe alfa", "groups describe alfa", "configs describe --topic alfa --all", "brokers"]
   ) {
     const out = await says(`admin ${command}`);
     assert.match(out, /^[\n -~]+$/, command);
-    assert.equal(withoutFigures(await says(`admin ${command}`)), withoutFigures(out));
+    assert.deepEqual(withoutFigures(await says(`admin ${command}`)), withoutFigures(out));
   }
   for (const command of ["cluster", "brokers"]) assert.doesNotMatch(await says(`admin ${command}`), / -[\s,]/);
 });
