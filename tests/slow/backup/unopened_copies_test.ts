@@ -1,8 +1,8 @@
 /** A copy of a partition that loses its segments before its first takeover is reported without any client. */
 
 import { BEGUN_NAME, CHECKPOINT_NAME } from "../../../lib/partition_state.ts";
-import { pathsIn, write } from "../../support/backup/support.ts";
 import { backupTest } from "../../support/backup/backup_case.ts";
+import { pathsIn, write } from "../../support/backup/support.ts";
 import { WireBroker } from "../../support/brokers/wire_broker.ts";
 import { admin, tryAdmin } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
