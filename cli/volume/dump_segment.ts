@@ -1,10 +1,10 @@
 /**
  * `kaas dump-segment FILE...`: prints the batches of segment files in file order, and their records with
- * `--records`. Read-only. Invalid bytes are reported with position and reason, and fail the command. A truncated last
+ * `--records`. A partition's last segment includes what is still in the write-ahead log. Read-only. Invalid bytes are reported with position and reason, and fail the command. A truncated last
  * batch does not, because a broker may still be writing it.
  */
 
-import { basename } from "node:path";
+import { basename, resolve } from "node:path";
 import { Command } from "@commander-js/extra-typings";
 import { CommandFailure } from "../../lib/base/command_errors.ts";
 import { counted } from "../../lib/base/counted.ts";
@@ -14,7 +14,8 @@ import { sizeInBytes } from "../../lib/protocol/records/batch.ts";
 import { RecordsFault } from "../../lib/protocol/records/fault.ts";
 import { type BatchRecord, recordsOf } from "../../lib/protocol/records/record.ts";
 import { walkSegmentFile } from "../../lib/storage/inspection/segment_walk.ts";
-import { DiskError } from "../../lib/volume/disk/disk.ts";
+import { patchesFor } from "../../lib/storage/inspection/survey.ts";
+import { DiskError, ignoreDiskError } from "../../lib/volume/disk/disk.ts";
 import { isDescriptor } from "../../lib/volume/disk/input_file.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import type { CommandContext, SetExitCode } from "../command_context.ts";
@@ -67,8 +68,10 @@ function isShareState(path: string): boolean {
 async function walk(path: string, onBatch: Dump["batch"], onDamage: Dump["damage"]): Promise<void> {
   if (isDescriptor(path)) throw new CommandFailure(`cannot read ${path}: expected a regular file, not a pipe`);
   try {
+    // A file on its own may lie in a folder that cannot be listed.
+    const patches = await patchesFor(realDisk, resolve(path)).catch(ignoreDiskError) ?? [];
     // The file need not be the last of its log, so it may have gaps anywhere.
-    const range = { minOffset: 0, endOffset: Number.MAX_SAFE_INTEGER };
+    const range = { minOffset: 0, endOffset: Number.MAX_SAFE_INTEGER, patches };
     await walkSegmentFile(
       realDisk,
       path,

@@ -8,6 +8,7 @@ import { repairAdviceAt } from "../../lib/base/advice.ts";
 import { systemClock } from "../../lib/base/clock.ts";
 import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
 import { errorText, silentLogger } from "../../lib/base/observability/logger.ts";
+import { offsetsText } from "../../lib/base/offset_range.ts";
 import { sizeText, textTable } from "../../lib/base/text_table.ts";
 import { lastAssignment } from "../../lib/cluster/membership/assignment_file.ts";
 import { nodeIdOf } from "../../lib/cluster/membership/broker_record.ts";
@@ -20,6 +21,7 @@ import {
   type PartitionVerification,
   verifyPartition,
 } from "../../lib/storage/inspection/partition_verification.ts";
+import { shownOffsets } from "../../lib/storage/repair/loss_report.ts";
 import { DiskError, ignoreDiskError } from "../../lib/volume/disk/disk.ts";
 import { DamagedFileError } from "../../lib/volume/disk/json_file.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
@@ -166,11 +168,11 @@ function sayText(
 
 /** The manifest is current only after a clean close. */
 function highWatermarkText(
-  { highWatermark, openUnderEpoch, wal }: Inspection,
+  { highWatermark, openUnderEpoch }: Inspection,
   verification: PartitionVerification | null,
 ): string {
   if (highWatermark !== null && openUnderEpoch === null) return `${highWatermark} (manifest)`;
-  if (verification) return `${wal ? "at least " : ""}${verification.logEndOffset} (end of the segments)`;
+  if (verification) return `${verification.logEndOffset} (end of the records)`;
   return `${
     highWatermark === null ? "not known" : `at least ${highWatermark}`
   } (manifest); --verify reads the segments`;
@@ -209,14 +211,12 @@ function saySection(terminal: Terminal, title: string, lines: readonly string[])
 }
 
 function sayVerification(terminal: Terminal, folder: string, verification: PartitionVerification): void {
-  const { batches, records, bytes, logEndOffset, damages, flawedBatches, gaps, walLosses, vanished } = verification;
+  const { batches, records, walRecords, bytes, logEndOffset, damages, flawedBatches, losses, vanished } = verification;
+  const inWal = walRecords > 0 ? ` (${walRecords} of them still in the write-ahead log)` : "";
   saySection(terminal, "verification", [
-    `valid: ${batches} batches, ${records} records, ${bytes} bytes; the segments end at offset ${logEndOffset}`,
-    ...gaps.map((gap) => `GAP: offsets ${gap.firstOffset} to ${gap.endOffset - 1} are in no batch`),
-    ...walLosses.map(({ offsets, paths }) =>
-      `LOST: ${offsets}: the write-ahead log is missing or damaged at ${paths.join(", ")}; ` +
-      `put it back before the broker's next start, or ${repairAdviceAt(folder)}`
-    ),
+    `valid: ${batches} batches, ${records} records${inWal}, ${bytes} bytes; the log ends at offset ${logEndOffset}`,
+    ...losses.map((loss) => `LOST: ${[offsetsText(shownOffsets(loss)), loss.problem].filter(Boolean).join(": ")}`),
+    ...losses.length > 0 ? [`put the right files back, or start a broker and ${repairAdviceAt(folder)}`] : [],
     ...vanished.map((stem) => `${stem} was removed during verification`),
     ...damages.map((damage) =>
       `${damage.isCorruption ? "CORRUPT" : "unfinished write"}: ${damage.segment}.log at byte ${damage.position}, ` +
@@ -227,14 +227,12 @@ function sayVerification(terminal: Terminal, folder: string, verification: Parti
   ]);
 }
 
-function flawText({ segment, position, firstOffset, endOffset, reason, blocksConsumers }: FlawedBatch): string {
+function flawText({ segment, position, firstOffset, endOffset, reason }: FlawedBatch): string {
   const what = `${segment}.log at byte ${position}, offsets ${firstOffset} to ${endOffset - 1}: ${reason}`;
-  if (!blocksConsumers) return `CORRUPT: ${what}; brokers correct it when they read the batch`;
   return `MALFORMED: ${what}; to get past it, reset consumers to offset ${endOffset}, ` +
     `or drop everything before that with delete-records --before-offset ${endOffset}`;
 }
 
-function isCorrupt({ damages, flawedBatches, gaps, walLosses }: PartitionVerification): boolean {
-  return damages.some((damage) => damage.isCorruption) ||
-    [flawedBatches, gaps, walLosses].some(({ length }) => length > 0);
+function isCorrupt({ damages, flawedBatches, losses }: PartitionVerification): boolean {
+  return damages.some((damage) => damage.isCorruption) || flawedBatches.length + losses.length > 0;
 }

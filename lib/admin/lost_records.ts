@@ -1,15 +1,14 @@
 import { offsetsText, union } from "../base/offset_range.ts";
 import type { DataFolders } from "../cluster/topics/data_folders.ts";
-import { pendingWalPointers } from "../partition_state.ts";
 import { isInTransaction } from "../storage/image/log_image.ts";
+import { currentLosses } from "../storage/inspection/survey.ts";
 import { hasUnreportedLoss } from "../storage/migrations/legacy_losses.ts";
+import { stubPathOf } from "../storage/remote/stub.ts";
 import { acceptLosses, type Loss, recordedLosses, shownOffsets } from "../storage/repair/loss_report.ts";
 import { readSnapshot } from "../storage/side_files/producer_snapshot.ts";
-import { listedPartitionFolder } from "../storage/takeover/partition_folder.ts";
 import { WalReader } from "../storage/wal/wal_reader.ts";
-import { readWalReplay } from "../storage/wal/wal_replay.ts";
-import type { Disk } from "../volume/disk/disk.ts";
-import { listIfExists } from "../volume/disk/list_if_exists.ts";
+import { type Disk, ignoreDiskError } from "../volume/disk/disk.ts";
+import { exists } from "../volume/disk/exists.ts";
 import { type Damage, partitionsOf } from "./damage.ts";
 
 const MAY_PASS = "If the error may pass, do not repair: brokers keep trying.";
@@ -17,23 +16,30 @@ const PUT_BACK = "If you have the right files, put them back instead.";
 const UNDECIDED = "If a transaction may have ended there, read_committed consumers stop at its first record, and " +
   "kaas health says how to go on.";
 
-/** Finds the losses that leaders have recorded, and the damaged write-ahead logs that no leader has read yet. */
+/** Finds the losses that leaders have recorded and that have not ended, and those that no leader has seen yet. */
 export async function findLostRecords(disk: Disk, folders: DataFolders): Promise<Damage[]> {
-  const walReader = new WalReader();
+  // One reading of an intact write-ahead log serves all partitions.
+  const options = { walReader: new WalReader(), assignedMs: -Infinity };
   const damages: Damage[] = [];
   for await (const { partition, folder, isDeleted } of partitionsOf(disk, folders)) {
-    const losses = await recordedLosses(disk, folder);
+    const recorded = await recordedLosses(disk, folder);
+    const current = await currentLosses(disk, folder, options).catch(ignoreDiskError);
+    // Only the leader knows of its own read errors, and of lost objects.
+    const remains = async ({ segment, mayPass }: Loss) =>
+      mayPass || (current?.some((loss) => loss.segment === segment) ?? true) ||
+      await exists(disk, `${folder}/${stubPathOf(segment)}`);
+    const losses: Loss[] = [];
+    for (const loss of recorded) if (await remains(loss)) losses.push(loss);
     if (losses.length > 0) {
       const effect = effectOf(partition, losses, await mayHaveTransactions(disk, folder));
       damages.push({ files: [folder], effect, repair: () => acceptLosses(disk, folder, losses) });
-      continue;
+    } else if (current?.length || (!isDeleted && await hasUnreportedLoss(disk, folder))) {
+      const problems = current?.length ? `: ${current.map(({ problem }) => problem).join("; ")}` : "";
+      const opening = isDeleted ? "Try to undelete the topic" : "Let a broker of this version open or read it";
+      const effect = `${partition} may lack records${problems}. If you have the right files, put them back. ` +
+        `${opening}, and run this command again.`;
+      damages.push({ files: [folder], effect });
     }
-    const files = await damagedWalFiles(disk, folder, walReader);
-    if (!isDeleted && await hasUnreportedLoss(disk, folder)) files.push(folder);
-    const opening = isDeleted ? "Try to undelete the topic" : "Let a broker of this version open it";
-    const effect = `${partition} may lack records. If you have the right files, put them back. ${opening}, and run ` +
-      "this command again.";
-    if (files.length > 0) damages.push({ files, effect });
   }
   return damages;
 }
@@ -57,12 +63,4 @@ function effectOf(partition: string, losses: readonly Loss[], hasTransactions: b
 async function mayHaveTransactions(disk: Disk, folder: string): Promise<boolean> {
   const { value: snapshot } = await readSnapshot(disk, folder);
   return snapshot === undefined || snapshot.abortedIn.length > 0 || snapshot.entries.some(isInTransaction);
-}
-
-async function damagedWalFiles(disk: Disk, folder: string, walReader: WalReader): Promise<string[]> {
-  const { state } = listedPartitionFolder(await listIfExists(disk, folder));
-  // One reading of an intact log serves all partitions.
-  const source = { disk, folder, walReader, assignedMs: -Infinity };
-  const { damagedPaths } = await readWalReplay(source, pendingWalPointers(state), undefined);
-  return [...damagedPaths];
 }

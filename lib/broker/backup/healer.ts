@@ -57,6 +57,19 @@ export class Healer {
     ) {
       await partition.unlessHung(this.#healIfChanged(partition).catch(ignoreDiskError));
     }
+    await this.#reopenFailed();
+  }
+
+  /**
+   * Without a request, nothing else would show that the cause of a failure has gone. Each failure costs a leader epoch, so
+   * this ends at the first, and begins with another partition the next time.
+   */
+  async #reopenFailed(): Promise<void> {
+    const failed = [...this.options.partitions.all()].filter(({ state, failure }) => state === "unopened" && failure);
+    for (const partition of failed.sort((a, b) => a.status.sinceMs - b.status.sinceMs)) {
+      await partition.opened();
+      if (partition.failure !== null) return;
+    }
   }
 
   /** @throws {DiskError} */

@@ -2,9 +2,9 @@
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { neededWals } from "../../partition_state.ts";
 import { listedPartitionFolder } from "../../storage/takeover/partition_folder.ts";
+import { mayLackRecords } from "../../storage/unopened_log.ts";
 import { DiskError, ignoreDiskError } from "../../volume/disk/disk.ts";
 import { Fence, LEADER_ROLE } from "../../volume/fence.ts";
-import { mayLackRecords } from "./lost_records.ts";
 import { type AssignedPartition, Partition, type PartitionsOptions, type SharedOptions } from "./partition.ts";
 import { TakeoverQueue } from "./takeover_queue.ts";
 

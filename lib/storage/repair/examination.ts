@@ -3,7 +3,7 @@
 import { basename } from "node:path";
 import { difference, intersection, type OffsetRange, offsetsText, rangeOf, union } from "../../base/offset_range.ts";
 import { readAt } from "../../volume/disk/copy_file.ts";
-import { DiskError, ignoreNotFound } from "../../volume/disk/disk.ts";
+import { DiskError, type FileHandle, ignoreNotFound, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { WAL_FOLDER } from "../../volume/layout.ts";
 import { concatenated, type Extent, lengthOf } from "../remote/extent.ts";
 import { stubFile } from "../remote/stub.ts";
@@ -13,38 +13,30 @@ import type { LogDamage } from "../segment/log_damage.ts";
 import { isBadSector, MAX_SEGMENT_OFFSETS, pastBadSectors, wholeSegment } from "../segment/record_check.ts";
 import type { Segment } from "../segment/segment.ts";
 import { scanToEnd } from "../segment/torn_tail.ts";
-import { patchedSize, patchedSource, type WalReplay } from "../wal/wal_replay.ts";
+import type { LogTail } from "../takeover/expected_log.ts";
+import { patchedSize, patchedSource } from "../wal/wal_replay.ts";
 import type { EarlierLoss, Loss } from "./loss_report.ts";
 import type { SegmentCopy } from "./salvage.ts";
 import type { Leader } from "./set_aside.ts";
+import { decide, END_TABLE, SEGMENT_TABLE, type SegmentVerdict } from "./verdict.ts";
 
 /** A log whose former end is unknown goes on a whole segment's worth of offsets later, so that none is reused. */
 const SKIPPED_OFFSETS = MAX_SEGMENT_OFFSETS + 1;
 
-/** What a takeover knows about the end of a log, apart from the file of the last segment. */
-export interface LogTail {
-  readonly replay: WalReplay;
-  /** The offset below which the side files, the backup or a handover show the log to have been synced. */
-  readonly syncedOffset: number;
-  /** The offset that the side files name, whichever program wrote them. Damage below it is no torn tail. */
-  readonly claimedOffset: number;
-  /** Whether records may have followed the synced offset, because nothing shows that the log was closed there. */
-  readonly mayHaveGrown: boolean;
-  /** Whether the manifest implies a later segment, of which not even the name is known. */
-  readonly lacksLater: boolean;
-  /** Whether even a manifest of another program implies one. Compaction may then have left gaps in the last file. */
-  readonly mayBeSealed: boolean;
-}
-
-/** A log that this broker has fenced. It may be open or not. */
-export interface ExaminedLog extends Leader {
-  readonly segments: readonly Segment[];
+/** What an examination needs of a log. */
+export interface ReadLog {
+  readonly fence: { readonly disk: ReadOnlyDisk; open(path: string, mode: "read"): Promise<FileHandle> };
   readonly logStartOffset: number;
-  readonly damage: LogDamage;
-  /** Set during a takeover, in which the last segment has the end offset Infinity. */
+  /** Set unless the log is open. The last segment then has the end offset Infinity. */
   readonly tail?: LogTail;
   /** Returns true once the leadership is ending. */
   isStopped(): boolean;
+}
+
+/** A log that this broker has fenced. It may be open or not. */
+export interface ExaminedLog extends Leader, Omit<ReadLog, "fence"> {
+  readonly segments: readonly Segment[];
+  readonly damage: LogDamage;
 }
 
 /** Reads from the repository at `url`. Resolves to undefined if the object is lost. */
@@ -89,7 +81,7 @@ interface Content {
 const NO_FILE: Content = { file: { read: () => Promise.resolve(0) }, bytes: 0, isMissing: true };
 
 /** @throws {DiskError} unless it is an I/O error of the segment's file */
-export async function examine(log: ExaminedLog, segment: Segment, options: ExaminationOptions): Promise<Finding> {
+export async function examine(log: ReadLog, segment: Segment, options: ExaminationOptions): Promise<Finding> {
   let readError: DiskError | undefined;
   const judged = (content: Content) => judge(log, segment, content, options, () => readError);
   const local = segment.isRemote ? NO_FILE : await localContent(log, segment, (error) => readError = error);
@@ -98,17 +90,17 @@ export async function examine(log: ExaminedLog, segment: Segment, options: Exami
   const finding = await judged(local);
   const isSpare = segment.hasStub && finding.gaps.length > 0 && readError === undefined;
   const mismatch = finding.mismatch ?? (isSpare ? "is damaged" : null);
-  // Errors may come and go, so a repair could salvage batches from a file that nothing has recognized.
-  const isIgnored = readError !== undefined && finding.identity !== "passes";
-  if (mismatch === null) return isIgnored ? await judged({ ...NO_FILE, isMissing: false }) : finding;
+  // Errors may come and go, so a repair could salvage batches from a file that nothing has recognized. Nor does what
+  // could be read of a file show that it is the wrong one.
+  const isIgnored = readError !== undefined && (finding.identity !== "passes" || mismatch !== null);
+  if (isIgnored) return await judged(mismatch === null ? { ...NO_FILE, isMissing: false } : await inStore());
+  if (mismatch === null) return finding;
   const without = await judged(await inStore());
-  // What could be read of a file does not show that it is the wrong one.
-  if (readError !== undefined) return without;
   const problem = `${basename(segment.logPath)} ${mismatch}, and was set aside`;
   return { ...without, mismatch, loss: without.loss && { ...without.loss, problem } };
 }
 
-async function localContent(log: ExaminedLog, segment: Segment, onError: (error: DiskError) => void): Promise<Content> {
+async function localContent(log: ReadLog, segment: Segment, onError: (error: DiskError) => void): Promise<Content> {
   const { fence, fence: { disk } } = log;
   // Opening the file bypasses the attribute cache of a network volume.
   const bytes = await segment.lend(async () => {
@@ -126,7 +118,7 @@ async function localContent(log: ExaminedLog, segment: Segment, onError: (error:
   return bytes === undefined ? NO_FILE : { file: bytes > 0 ? pastBadSectors({ read }, onError) : NO_FILE.file, bytes };
 }
 
-async function remoteContent(log: ExaminedLog, segment: Segment, options: ExaminationOptions): Promise<Content> {
+async function remoteContent(log: ReadLog, segment: Segment, options: ExaminationOptions): Promise<Content> {
   const { value: stub } = await stubFile(log.fence.disk, segment.stubPath).read();
   if (stub === undefined || !segment.mayHaveStub(stub)) return { ...NO_FILE, isMissing: stub === undefined };
   const load = async (extent: Extent) => await options.storedExtent!(stub.url, extent) ?? new Uint8Array(extent.length);
@@ -140,7 +132,7 @@ async function remoteContent(log: ExaminedLog, segment: Segment, options: Examin
 }
 
 async function judge(
-  log: ExaminedLog,
+  log: ReadLog,
   segment: Segment,
   content: Content,
   { earlier }: ExaminationOptions,
@@ -156,11 +148,10 @@ async function judge(
   const readError = errorSoFar() ?? tail?.replay.readError;
   const doubted = earlier.flatMap(({ doubted }) => intersection(doubted, rangeOf(segment)));
 
-  // A takeover that is interrupted leaves the same traces as a crashed leader.
-  const wasClosed = tail?.mayHaveGrown === false || (tail !== undefined && before.some((one) => one.wasClosed));
-  const lacksEnd = tail !== undefined && (errorSoFar() !== undefined || isCutShort(tail, content, copy));
-  const isEndUnknown = tail !== undefined &&
-    (!tail.replay.isEndKnown || (!wasClosed && (lacksEnd || before.some((one) => one.isEndUnknown))));
+  const isUnreadable = errorSoFar() !== undefined;
+  const { isEndUnknown, wasClosed, lacksEnd, intactBytes } = tail
+    ? judgeEnd(tail, before, { ...content, endOffset: copy.endOffset, isUnreadable })
+    : { isEndUnknown: false, wasClosed: false, lacksEnd: false, intactBytes: undefined };
   const syncedOffset = Math.max(copy.endOffset, tail?.syncedOffset ?? 0, tail?.replay.syncedOffset ?? 0);
   const endOffset = syncedOffset + (isEndUnknown ? SKIPPED_OFFSETS : 0);
   const gaps = union([...check.gaps, ...intersection([{ firstOffset: copy.endOffset, endOffset }], rangeOf(segment))]);
@@ -174,14 +165,24 @@ async function judge(
     (difference(returned, proven).length > 0 || check.identity === "unrecognized");
   // A file that cannot be read blocks consumers even if it has no records left, and only a person has it replaced.
   const offsets = difference(gaps, readError ? [deleted] : settled);
-  const finding = { ...check, segment, endOffset, copy, gaps, isUnconfirmed, isMissing: content.isMissing ?? false };
+  const { isMissing = false } = content;
+  const finding = { ...check, segment, endOffset, copy, gaps, isUnconfirmed, isMissing, readError };
+  const [verdict] = decide(SEGMENT_TABLE, {
+    lacksOffsets: offsets.length > 0,
+    isUnconfirmed,
+    isUnreadable,
+    isLast: tail !== undefined,
+    isMissing,
+    isWalDamaged: Boolean(tail?.replay.damagedPaths.length),
+    isOnlyEndInDoubt: isEndUnknown && !lacksEnd && check.gaps.length === 0,
+    lacksLater: tail?.lacksLater ?? false,
+    isShortOfWal: copy.endOffset < (tail?.replay.syncedOffset ?? 0),
+  });
+  const problem = problemOf(verdict, finding, tail);
+  if (problem === null) return { ...finding, loss: null };
   const loss = {
     segment: basename(segment.logPath),
-    problem: problemOf(
-      { ...finding, readError: errorSoFar() },
-      tail,
-      isEndUnknown && !lacksEnd && check.gaps.length === 0,
-    ),
+    problem,
     offsets,
     isEndUnknown,
     isUnconfirmed,
@@ -192,15 +193,41 @@ async function judge(
       : isUnconfirmed
       ? [{ firstOffset: baseOffset, endOffset }]
       : offsets,
-    found: `${content.isMissing ? "no file" : check.fingerprint} ${offsetsText(gaps)}`,
+    found: `${isMissing ? "no file" : check.fingerprint} ${offsetsText(gaps)}`,
+    intactBytes,
   };
-  return { ...finding, readError, loss: offsets.length > 0 || isUnconfirmed || (tail && errorSoFar()) ? loss : null };
+  return { ...finding, loss };
+}
+
+/** @param file the last segment's; its `endOffset` includes the records of the write-ahead log */
+function judgeEnd(
+  { replay, syncedOffset, lacksLater, mayHaveGrown }: LogTail,
+  before: readonly EarlierLoss[],
+  file: Content & { readonly endOffset: number; readonly isUnreadable: boolean },
+) {
+  const isAtFault = file.isUnreadable || file.isMissing === true || lacksLater || file.endOffset < syncedOffset;
+  const [{ position } = { position: 0 }] = replay.patches;
+  const isShortOfWal = replay.damagedPaths.length === 0 &&
+    (file.endOffset < replay.syncedOffset || file.bytes < position);
+  const facts = {
+    isWalEndLost: !replay.isEndKnown,
+    // A takeover that is interrupted leaves the same traces as a crashed leader.
+    wasClosed: !mayHaveGrown || before.some((one) => one.wasClosed),
+    isCutShort: isAtFault || isShortOfWal,
+    wasCutShort: before.some((one) => one.isEndUnknown && one.intactBytes !== file.bytes),
+  };
+  const isEndUnknown = decide(END_TABLE, facts)[0].startsWith("unknown");
+  const intactBytes = isEndUnknown && !isAtFault && !facts.wasCutShort ? file.bytes : undefined;
+  return { isEndUnknown, wasClosed: facts.wasClosed, lacksEnd: facts.isCutShort, intactBytes };
 }
 
 /** Offsets that were lost had been synced. That stays known if more damage takes the batch that has shown it. */
 function withEarlierLosses(tail: LogTail, losses: readonly EarlierLoss[]): LogTail {
-  const lost = losses.flatMap(({ doubted, isEndUnknown }) => isEndUnknown ? [] : doubted);
-  const unproven = lost.map(({ endOffset }) => endOffset).filter((endOffset) => endOffset > tail.replay.syncedOffset);
+  const unproven = losses.filter(({ isEndUnknown, intactBytes }) => !isEndUnknown || intactBytes !== undefined)
+    .flatMap(({ doubted, isEndUnknown }) =>
+      doubted.map(({ endOffset }) => endOffset - (isEndUnknown ? SKIPPED_OFFSETS : 0))
+    )
+    .filter((endOffset) => endOffset > tail.replay.syncedOffset);
   return { ...tail, syncedOffset: Math.max(tail.syncedOffset, ...unproven) };
 }
 
@@ -221,28 +248,27 @@ export function scanLast(file: ScanSource, range: ScanRange, epoch: number, tail
   return scanToEnd(file, { ...range, endOffset }, { epoch, syncedOffset }, visit);
 }
 
-/** Whether the last segment lacks its end, for another reason than a damaged write-ahead log. */
-function isCutShort({ replay, syncedOffset, lacksLater }: LogTail, content: Content, copy: SegmentCopy): boolean {
-  if (content.isMissing || lacksLater || copy.endOffset < syncedOffset) return true;
-  const [{ position } = { position: 0 }] = replay.patches;
-  return replay.damagedPaths.length === 0 && (copy.endOffset < replay.syncedOffset || content.bytes < position);
-}
-
-function problemOf(finding: Omit<Finding, "loss">, tail: LogTail | undefined, isOnlyEndInDoubt: boolean): string {
+/** Returns null if no person is needed. */
+function problemOf(verdict: SegmentVerdict, finding: Omit<Finding, "loss">, tail: LogTail | undefined): string | null {
   const { segment, copy, gaps } = finding;
   const name = basename(segment.isRemote ? segment.stubPath : segment.logPath);
-  if (finding.readError) return `${name} cannot be read`;
-  if (finding.isUnconfirmed) {
-    const has = offsetsText(difference([rangeOf(copy)], gaps));
-    return `${name} has ${has}, but nothing shows that it is the lost file, or all of it`;
-  }
   const { damagedPaths = [], readError } = tail?.replay ?? {};
   const files = damagedPaths.map((path) => path.slice(path.lastIndexOf(WAL_FOLDER))).join(", ");
   const wal = `the write-ahead log ${readError ? "cannot be read" : "is missing or damaged"} at ${files}`;
-  if (finding.isMissing) return files ? `${name} is missing, and ${wal}` : `${name} is missing`;
-  if (files) return wal;
-  if (isOnlyEndInDoubt) return `no file is damaged now, but nothing shows that ${name} has all of its records`;
-  if (tail?.lacksLater) return `the segment after ${name} is missing`;
-  const mayLackWal = copy.endOffset < (tail?.replay.syncedOffset ?? 0);
-  return `${name} is shortened or damaged${mayLackWal ? ", or the write-ahead log is an older copy" : ""}`;
+  const has = offsetsText(difference([rangeOf(copy)], gaps));
+  return {
+    "intact": null,
+    "unreadable, but not needed": null,
+    "unreadable end": `${name} cannot be read`,
+    "unreadable records": `${name} cannot be read`,
+    "unreadable and unconfirmed": `${name} cannot be read`,
+    "unconfirmed": `${name} has ${has}, but nothing shows that it is the lost file, or all of it`,
+    "missing": `${name} is missing`,
+    "missing, and write-ahead log": `${name} is missing, and ${wal}`,
+    "write-ahead log": wal,
+    "end in doubt": `no file is damaged now, but nothing shows that ${name} has all of its records`,
+    "lacks later": `the segment after ${name} is missing`,
+    "short of write-ahead log": `${name} is shortened or damaged, or the write-ahead log is an older copy`,
+    "damaged": `${name} is shortened or damaged`,
+  }[verdict];
 }

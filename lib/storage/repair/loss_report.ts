@@ -35,6 +35,8 @@ const loss = z.object({
   doubted: ranges,
   /** Identifies what the examination has found. */
   found: z.string(),
+  /** The size of the file, if the write-ahead log alone may be why the end is unknown. The right one then ends the loss. */
+  intactBytes: z.int().optional(),
 });
 const schema = z.object({
   losses: z.array(loss).readonly(),
@@ -44,7 +46,7 @@ const schema = z.object({
 
 export type Loss = z.infer<typeof loss>;
 /** What a later examination needs of a loss. */
-export type EarlierLoss = Pick<Loss, "doubted"> & Partial<Pick<Loss, "isEndUnknown" | "wasClosed">>;
+export type EarlierLoss = Pick<Loss, "doubted"> & Partial<Pick<Loss, "isEndUnknown" | "wasClosed" | "intactBytes">>;
 export type LossReport = z.infer<typeof schema>;
 
 export function reportFile(disk: ReadOnlyDisk, folder: string): JsonFile<LossReport> {

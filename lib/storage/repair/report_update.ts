@@ -12,6 +12,15 @@ export interface ReportedLog extends ExaminedLog {
   readonly inherited?: InheritedLosses;
 }
 
+/** @param saved undefined if the report is damaged. Every segment without evidence may then have been lost. */
+export function earlierLosses(
+  saved: LossReport | undefined,
+  log: Pick<ReportedLog, "segments" | "inherited">,
+): EarlierLoss[] {
+  const unproven = log.segments.filter((one) => (one.fingerprint?.endOffset ?? 0) < one.endOffset);
+  return [...saved?.losses ?? [{ doubted: unproven.map(rangeOf), isEndUnknown: true }], ...log.inherited?.losses ?? []];
+}
+
 /** `loss.json` during one repair. It is written only when it changes. */
 export class Report {
   losses: readonly Loss[];
@@ -19,12 +28,10 @@ export class Report {
   readonly isDerived: boolean;
   readonly wasEmpty: boolean;
 
-  /** @param saved undefined if the file is damaged. Every segment without evidence may then have been lost. */
+  /** @param saved undefined if the file is damaged */
   private constructor(private readonly log: ReportedLog, private saved: LossReport | undefined) {
-    const unproven = log.segments.filter((one) => (one.fingerprint?.endOffset ?? 0) < one.endOffset);
-    const unknown = { doubted: unproven.map(rangeOf), isEndUnknown: true };
     this.losses = saved?.losses ?? [];
-    this.earlier = [...saved?.losses ?? [unknown], ...log.inherited?.losses ?? []];
+    this.earlier = earlierLosses(saved, log);
     this.isDerived = Boolean(saved?.isDerived || log.inherited?.isDerived);
     this.wasEmpty = saved?.losses.length === 0;
   }

@@ -86,7 +86,7 @@ export async function salvage(options: SalvageOptions, file: FileHandle) {
       for (const gap of intersection(union(lacked.splice(0)), range)) await copyRange(gap, others);
     };
     const onGap = (gap: OffsetRange) => void lacked.push(...intersection([gap], own));
-    await checkRecords(copy.file, { ...wholeSegment(copy, copy.bytes), onGap, onCorrected() {} }, async (bytes, at) => {
+    await checkRecords(copy.file, { ...wholeSegment(copy, copy.bytes), onGap }, async (bytes, at) => {
       const first = baseOffset(bytes, at);
       if (first >= own.endOffset) return true;
       if (first < own.firstOffset) return onGap({ firstOffset: first, endOffset: nextOffset(bytes, at) });

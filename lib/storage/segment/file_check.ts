@@ -53,7 +53,7 @@ export async function checkFile(file: ScanSource, sizeBytes: number, segment: Kn
   const seen = { firstOffset: Infinity, endOffset: -Infinity };
   let hasGivenUp = false;
   const range = { ...wholeSegment(segment, sizeBytes), endOffset: Math.max(segment.endOffset, knownEnd) };
-  const { gaps } = await checkRecords(file, { ...range, onCorrected() {} }, (bytes, start, position) => {
+  const { gaps } = await checkRecords(file, range, (bytes, start, position) => {
     const offset = baseOffset(bytes, start);
     const isRecord = !isFiller(bytes, start);
     if (isRecord && givenUp.some((one) => contains(one, offset))) return void (hasGivenUp = true);

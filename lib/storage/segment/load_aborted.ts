@@ -141,7 +141,7 @@ async function scan(source: AbortedSource, segment: Segment, open: Map<number, O
     }
   };
   await segment.load();
-  const range = { ...segment.range("checksums"), onCorrected() {} };
+  const range = segment.range("checksums");
   const file = damage.isDamaged(segment) ? pastBadSectors(segment.file) : segment.file;
   const { gaps } = await checkRecords(file, range, (bytes, start) => {
     if (isStopped?.()) throw new DiskError("closed", "read", segment.logPath);

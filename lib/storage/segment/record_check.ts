@@ -16,9 +16,6 @@ export interface RecordCheck {
   readonly maxTimestamp: number;
 }
 
-/**
- * Without `onCorrected`, a batch whose base offset is corrupt counts as a gap, although a read corrects that offset.
- */
 export interface CheckedRange extends Omit<ScanRange, "verify"> {
   /** Called for each gap, before the batch that follows it is visited. */
   onGap?(gap: OffsetRange): void;
@@ -38,8 +35,7 @@ export async function checkRecords(
     gaps.push({ firstOffset: expectedOffset, endOffset });
     range.onGap?.(gaps.at(-1)!);
   };
-  const checked: ScanRange = { onCorrected: (_, offset) => damagedUpTo(offset + 1), ...range, verify: "checksums" };
-  const { stop } = await scanPastDamage(source, checked, (bytes, start, position) => {
+  const { stop } = await scanPastDamage(source, { ...range, verify: "checksums" }, (bytes, start, position) => {
     if (position !== expectedPosition) damagedUpTo(baseOffset(bytes, start));
     expectedPosition = position + sizeInBytes(bytes, start);
     expectedOffset = nextOffset(bytes, start);
@@ -78,7 +74,7 @@ export function pastBadSectors(file: ScanSource, onError?: (error: DiskError) =>
 /** Returns an empty batch to end a segment with, so that the unused offsets before `endOffset` do not look lost. */
 export function closingBatch(segmentBase: number, endOffset: number): Uint8Array {
   // The batch normally gets offset `endOffset` − 1. If that overflows an index entry's relative offset, add 3, which
-  // puts it past the segment's end. Adding 1 or 2 could look like one flipped bit, which `base_offset.ts` would undo.
+  // puts it past the segment's end. Up to 0.8.0, kaas would take 1 or 2 for a flipped bit.
   const isTooFar = endOffset - segmentBase > MAX_SEGMENT_OFFSETS;
   return buildBatch({ records: [], baseOffset: endOffset - 1 + (isTooFar ? 3 : 0), lastOffsetDelta: 0 });
 }

@@ -10,6 +10,7 @@
 import {
   type BatchVisitor,
   findNextValidBatch,
+  isValidBatchAt,
   scanBatches,
   scanPastDamage,
   type ScanRange,
@@ -50,13 +51,14 @@ export async function scanToEnd(
     const result = await scanBatches(source, from, visit);
     if (result.stop !== "corrupt" && result.stop !== "incomplete") return { ...result, gapOffset, tail: null };
     const { position, nextOffset: offset } = result;
-    const rest = { ...range, position, minOffset: offset, onCorrected: undefined };
+    const rest = { ...range, position, minOffset: offset };
     const next = await findNextValidBatch(source, rest);
     const provesSync: BatchVisitor = (bytes, start) => followsSync(bytes, start, epoch);
     const isDurable = offset < syncedOffset || (await scanPastDamage(source, rest, provesSync)).stop === "stopped";
     if (!isDurable || next.kind !== "batch") {
       // The pages of one write may be stored out of order, so even valid batches after the damage prove nothing.
-      const isWorthKeeping = isDurable || next.kind === "batch" || next.kind === "nested";
+      const isWorthKeeping = isDurable || next.kind === "batch" || next.kind === "nested" ||
+        await isValidBatchAt(source, position, range.endPosition);
       return { ...result, gapOffset, tail: { position, offset, bytes: range.endPosition - position, isWorthKeeping } };
     }
     gapOffset ??= offset;

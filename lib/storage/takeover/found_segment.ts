@@ -13,16 +13,14 @@ import { isBadSector } from "../segment/record_check.ts";
 import { Segment } from "../segment/segment.ts";
 import { SegmentFile } from "../segment/segment_file.ts";
 import type { CleanerCheckpoint } from "../side_files/cleaner_checkpoint.ts";
-import type { ProducerSnapshot } from "../side_files/producer_snapshot.ts";
 import { isOwn } from "../side_files/recovery_checkpoint.ts";
+import type { ExpectedLog } from "./expected_log.ts";
 import type { FoundFiles } from "./found_files.ts";
-import { hasFile, type ListedFolder, type ListedSegments, logNameOf } from "./listed_segments.ts";
+import { hasFile, logNameOf } from "./listed_segments.ts";
 import { currentSize } from "./partition_folder.ts";
 import type { Takeover } from "./takeover_input.ts";
 
-/** What a partition's folder holds. A side file is null if it is missing or damaged. */
-export interface FoundFolder extends ListedFolder, ListedSegments {
-  readonly snapshot: ProducerSnapshot | null;
+export interface FoundFolder extends ExpectedLog {
   readonly cleaner: CleanerCheckpoint | null;
   readonly files: FoundFiles;
   readonly damage: LogDamage;
@@ -31,40 +29,56 @@ export interface FoundFolder extends ListedFolder, ListedSegments {
 /** A placeholder that marks a segment as remote until its `.remote` file has been read. */
 const UNREAD_STUB = { url: "", modifiedMs: 0 };
 
-export function foundSegment(takeover: Takeover, folder: FoundFolder, name: SegmentState): Segment {
+export function foundSegment(takeover: Takeover, log: FoundFolder, name: SegmentState): Segment {
   const { fence, resources } = takeover;
-  const { names, checkpoint, files, damage } = folder;
+  const { checkpoint, files, damage } = log;
   const logName = logNameOf(name);
-  const { bytes = 0, fingerprint = null, replacement = null, isReplaced = false } = folder.listed.get(logName) ?? {};
-  const isMissing = !hasFile(names, logName);
-  // A repair has settled where the last segment ends.
-  const endOffset = name.endOffset ?? (isReplaced ? fingerprint!.endOffset : Infinity);
-  const mode = endOffset === Infinity && files.expectsWrites ? "write" : "read";
-  const segment = new Segment(
+  const { isReplaced = false } = log.listed.get(logName) ?? {};
+  const mode = name.endOffset === null && !isReplaced && files.expectsWrites ? "write" : "read";
+  const segment = expectedSegment(
     fence.folder,
+    log,
     name,
-    { endOffset, sizeBytes: isMissing ? 0 : bytes },
     (path) => new SegmentFile(files, resources.handles, path, mode),
   );
-  const mayBeCompacted = folder.isCompacted &&
-    name.baseOffset < (isOwn(checkpoint) ? checkpoint.segmentBase : name.endOffset ?? 0);
+  const { isMissing } = segment.listed;
   // The producer snapshot says nothing of a segment that has come back, after the list had lost its name.
   const isStranger = checkpoint?.fingerprints !== undefined && name.baseOffset < checkpoint.segmentBase &&
-    !isMissing && !folder.listed.has(logName);
-  const abortedChecksum = isStranger ? undefined : abortedChecksumOf(segment, folder);
-  segment.listed = { bytes, abortedChecksum, mayBeCompacted, isMissing };
-  segment.fingerprint = fingerprint;
-  segment.replacement = replacement;
-  segment.givenUp = intersection(damage.offsets("given-up"), rangeOf(segment));
-  segment.hasStub = names.has(segmentFileName(name.stem, "remote"));
-  if (name.isRemote) segment.stub = UNREAD_STUB;
+    !isMissing && !log.listed.has(logName);
+  const abortedChecksum = isStranger ? undefined : abortedChecksumOf(segment, log);
+  segment.listed = { ...segment.listed, abortedChecksum };
   if (!isMissing) {
     segment.loadLater(name.isRemote ? stubLoader(takeover, segment, damage) : sizeLoader(fence, segment, damage));
   }
   if (name.abortedIndexBytes === null && abortedChecksum === 0) segment.aborted = new AbortedTransactions();
-  if (endOffset !== Infinity) segment.seal();
+  if (segment.endOffset !== Infinity) segment.seal();
   // The examination tells whether the outcome of a transaction has been given up too.
   if (checkpoint?.damaged?.includes(logName) || (isReplaced && segment.givenUp.length > 0)) damage.suspect(segment);
+  return segment;
+}
+
+/** Returns a segment with all that an examination needs. The last one has the end offset Infinity. */
+export function expectedSegment(
+  folder: string,
+  log: ExpectedLog,
+  name: SegmentState,
+  fileAt: (path: string) => SegmentFile,
+): Segment {
+  const { names, checkpoint } = log;
+  const logName = logNameOf(name);
+  const { bytes = 0, fingerprint = null, replacement = null, isReplaced = false } = log.listed.get(logName) ?? {};
+  const isMissing = !hasFile(names, logName);
+  // A repair has settled where the last segment ends.
+  const endOffset = name.endOffset ?? (isReplaced ? fingerprint!.endOffset : Infinity);
+  const segment = new Segment(folder, name, { endOffset, sizeBytes: isMissing ? 0 : bytes }, fileAt);
+  const mayBeCompacted = log.isCompacted &&
+    name.baseOffset < (isOwn(checkpoint) ? checkpoint.segmentBase : name.endOffset ?? 0);
+  segment.listed = { bytes, mayBeCompacted, isMissing };
+  segment.fingerprint = fingerprint;
+  segment.replacement = replacement;
+  segment.givenUp = intersection(log.givenUp, rangeOf(segment));
+  segment.hasStub = names.has(segmentFileName(name.stem, "remote"));
+  if (name.isRemote) segment.stub = UNREAD_STUB;
   return segment;
 }
 

@@ -12,12 +12,8 @@ import {
   segmentFileName,
   type SegmentState,
 } from "../../partition_state.ts";
-import { ignoreNotFound } from "../../volume/disk/disk.ts";
-import type { Fence } from "../../volume/fence.ts";
 import { stubPathOf } from "../remote/stub.ts";
-import { checkFile } from "../segment/file_check.ts";
 import { Fingerprint } from "../segment/fingerprint.ts";
-import { isBadSector } from "../segment/record_check.ts";
 import type { Manifest } from "../side_files/manifest.ts";
 import { isOwn, listedNames, type RecoveryCheckpoint } from "../side_files/recovery_checkpoint.ts";
 import type { PartitionFolder } from "./partition_folder.ts";
@@ -36,6 +32,8 @@ export interface Listing {
 export interface ListedFolder extends PartitionFolder {
   readonly manifest: Manifest | null;
   readonly checkpoint: RecoveryCheckpoint | null;
+  /** Of the files that the checkpoint announces as replacements, the names of those that are in place. */
+  readonly replaced: ReadonlySet<string>;
   readonly logStartOffset: number;
   /** Whether the log is known to have had the records from `logStartOffset` on. */
   readonly isStartKnown: boolean;
@@ -53,8 +51,7 @@ export interface ListedSegments {
   readonly isListOutdated: boolean;
 }
 
-/** Opens a file only if the checkpoint announces its replacement. @throws {DiskError} */
-export async function listedSegments(fence: Fence, folder: ListedFolder): Promise<ListedSegments> {
+export function listedSegments(folder: ListedFolder): ListedSegments {
   const { names, manifest, checkpoint, logStartOffset } = folder;
   // A leader of version 0.7.0 or earlier swaps compacted files in without listing them first.
   const isExact = !folder.isCompacted ||
@@ -62,8 +59,12 @@ export async function listedSegments(fence: Fence, folder: ListedFolder): Promis
   const listed = listingsOf(checkpoint, manifest, isExact);
   const replacements = Object.entries(checkpoint?.replacements ?? {});
   for (const [name, text] of replacements) {
-    const listing = await afterReplacement(fence, name, listed.get(name), Fingerprint.parse(text)!);
-    if (listing !== undefined) listed.set(name, listing);
+    const former = listed.get(name);
+const replacement = Fingerprint.parse(text)!;
+    if (folder.replaced.has(name)) {
+      listed.set(name, { bytes: replacement.bytes, fingerprint: replacement, isReplaced: true });
+    } // The new file may be the one that was lost, and may come back.
+    else if (former) listed.set(name, { ...former, replacement });
   }
 
   const kept = new Set([...names, ...listed.keys().filter((name) => !hasFile(names, name))]);
@@ -131,36 +132,4 @@ function mayBeMerged({ baseOffset, endOffset }: SegmentState, { state: { live },
   return endOffset !== null && live[0]?.baseOffset < baseOffset &&
     (!isOwn(checkpoint) || baseOffset < checkpoint.segmentBase) &&
     !checkpoint?.lost?.some((range) => contains(range, baseOffset));
-}
-
-/** Finds out which of two files has a segment's name. */
-async function afterReplacement(
-  fence: Fence,
-  name: string,
-  former: Listing | undefined,
-  replacement: Fingerprint,
-): Promise<Listing | undefined> {
-  try {
-    const file = await fence.openUnchecked(`${fence.folder}/${name}`, "read");
-    try {
-      const bytes = await file.size();
-      const known = {
-        ...parseSegmentFileName(name)!,
-        endOffset: replacement.endOffset,
-        fingerprint: null,
-        givenUp: [],
-      };
-      // A damaged file can have any size, but the sizes of two intact ones tell them apart.
-      const needsCheck = !replacement.isCompacted || bytes === (former?.bytes || bytes);
-      const check = bytes === replacement.bytes && needsCheck ? await checkFile(file, bytes, known) : undefined;
-      const isNew = check ? check.fingerprint.sum === replacement.sum && check.gaps.length === 0 : true;
-      if (bytes === replacement.bytes && isNew) return { bytes, fingerprint: replacement, isReplaced: true };
-    } finally {
-      await file.close();
-    }
-  } catch (error) {
-    if (!isBadSector(error)) ignoreNotFound(error);
-  }
-  // The new file may be the one that was lost, and may come back.
-  return former && { ...former, replacement };
 }

@@ -59,8 +59,8 @@ export async function damagedRecords(
 async function isIntact(disk: Disk, directory: string, endOffset: number): Promise<boolean> {
   const inspection = await inspectPartition(disk, directory);
   const segments = inspection.segments.filter(({ baseOffset }) => baseOffset < endOffset);
-  const { damages, gaps, logEndOffset } = await verifyPartition(disk, { ...inspection, segments });
-  return inspection.findings.length + damages.length + gaps.length === 0 && logEndOffset >= endOffset;
+  const { damages, losses, logEndOffset } = await verifyPartition(disk, { ...inspection, segments });
+  return inspection.findings.length + damages.length + losses.length === 0 && logEndOffset >= endOffset;
 }
 
 /**

@@ -7,9 +7,9 @@ import { type VerifiableSegment, verifySealed } from "../../../storage/log/seale
 import { Fingerprint } from "../../../storage/segment/fingerprint.ts";
 import { readCheckpoint } from "../../../storage/side_files/recovery_checkpoint.ts";
 import { listedPartitionFolder } from "../../../storage/takeover/partition_folder.ts";
+import { mayLackRecords } from "../../../storage/unopened_log.ts";
 import { DiskError, type ReadOnlyDisk } from "../../../volume/disk/disk.ts";
 import { exists } from "../../../volume/disk/exists.ts";
-import { mayLackRecords } from "../lost_records.ts";
 import type { Partition } from "../partition.ts";
 
 export interface VerificationOptions {

@@ -1,0 +1,89 @@
+/**
+ * Finds what a partition's folder lacks now, as its next leader would, but without a fence and without a change. Only a
+ * leader knows what the backup and the object store have.
+ */
+
+import { basename, dirname } from "node:path";
+import { LOSS_NAME } from "../../partition_state.ts";
+import type { ReadOnlyDisk } from "../../volume/disk/disk.ts";
+import { Fence, LEADER_ROLE } from "../../volume/fence.ts";
+import { inheritedLosses } from "../migrations/legacy_losses.ts";
+import { examine } from "../repair/examination.ts";
+import { type Loss, reportFile } from "../repair/loss_report.ts";
+import { earlierLosses } from "../repair/report_update.ts";
+import { HandleBudget } from "../segment/handle_budget.ts";
+import { SegmentFile } from "../segment/segment_file.ts";
+import { doubtsOf, type ExpectedLog, expectedLog } from "../takeover/expected_log.ts";
+import { readFolderFacts } from "../takeover/folder_facts.ts";
+import { expectedSegment } from "../takeover/found_segment.ts";
+import { logNameOf } from "../takeover/listed_segments.ts";
+import { readPartitionFolder } from "../takeover/partition_folder.ts";
+import { WalReader } from "../wal/wal_reader.ts";
+import { type Patch, readWalReplay, type ReplaySource, type WalReplay } from "../wal/wal_replay.ts";
+
+export interface SurveyOptions extends Partial<Pick<ReplaySource, "walReader" | "assignedMs">> {
+  /** Whether to read all segments, and not only those that are reported, or doubtful by their names and sizes. */
+  readonly readsAll?: boolean;
+  readonly compacts?: boolean;
+}
+
+/** @throws {DiskError} */
+export async function readExpectedLog(disk: ReadOnlyDisk, folder: string, compacts = false) {
+  const ownerEpoch = Fence.ownerEpoch(await disk.list(folder), LEADER_ROLE);
+  const facts = await readFolderFacts(disk, folder, await readPartitionFolder(disk, folder));
+  return { ...facts, ...expectedLog({ ...facts, compacts, wasLeftOpen: ownerEpoch !== null }), ownerEpoch };
+}
+
+/** Returns what the write-ahead log adds to a .log file; nothing unless it is a partition's last. @throws {DiskError} */
+export async function patchesFor(disk: ReadOnlyDisk, path: string): Promise<readonly Patch[]> {
+  const folder = dirname(path);
+  const { pointers, expected } = await readExpectedLog(disk, folder);
+  const segment = expected.slice(-1).find((last) => logNameOf(last) === basename(path));
+  return segment ? (await readWalReplay({ disk, folder, walReader: new WalReader() }, pointers, segment)).patches : [];
+}
+
+/** A leader that changes the folder meanwhile can feign a loss, so only one that is found twice counts. @throws {DiskError} */
+export async function currentLosses(disk: ReadOnlyDisk, folder: string, options: SurveyOptions = {}): Promise<Loss[]> {
+  const first = await survey(disk, folder, options);
+  if (first.length === 0) return [];
+  const second = await survey(disk, folder, { compacts: options.compacts }, first.map(({ segment }) => segment));
+  return second.filter((loss) => first.some(({ segment, found }) => segment === loss.segment && found === loss.found));
+}
+
+async function survey(disk: ReadOnlyDisk, folder: string, options: SurveyOptions, chosen?: readonly string[]) {
+  const log = await readExpectedLog(disk, folder, options.compacts);
+  const { walReader = new WalReader(), assignedMs } = options;
+  const replay = await readWalReplay({ disk, folder, walReader, assignedMs }, log.pointers, log.expected.at(-1));
+  const budget = new HandleBudget(1);
+  const segments = log.expected.map((name) =>
+    expectedSegment(folder, log, name, (path) => new SegmentFile(disk, budget, path, "read"))
+  );
+  const saved = log.names.has(LOSS_NAME) ? (await reportFile(disk, folder).read()).value : { losses: [] };
+  const earlier = earlierLosses(saved, { segments, inherited: inheritedLosses(log) });
+  const last = log.expected.slice(-1).map(logNameOf);
+  const due = new Set(
+    chosen ?? [
+      ...doubtsOf(log).keys(),
+      ...saved?.losses.map(({ segment }) => segment) ?? last,
+      ...last.filter((name) => !isContinued(log, log.sizes!.get(name) ?? 0, replay)),
+    ],
+  );
+  const read = {
+    ...log,
+    fence: { disk, open: disk.open.bind(disk) },
+    tail: { ...log.end, replay },
+    isStopped: () => false,
+  };
+  const findings = await Array.fromAsync(
+    segments.filter(({ logPath }) => options.readsAll || due.has(basename(logPath))),
+    (segment) => examine(read, segment, { earlier, storedExtent: undefined, readsRemote: false }),
+  );
+  return findings.flatMap(({ loss }) => loss ?? []);
+}
+
+/** Whether the write-ahead log is intact, and evidently fits the last file. Otherwise that file has to be read. */
+function isContinued({ end }: ExpectedLog, fileBytes: number, replay: WalReplay): boolean {
+  const { patches, offsets, syncedOffset, damagedPaths } = replay;
+  return damagedPaths.length === 0 && patches.every(({ position }) => position <= fileBytes) &&
+    syncedOffset <= Math.max(end.syncedOffset, offsets.at(-1)?.endOffset ?? 0);
+}
