@@ -7,15 +7,16 @@
  * Damage past all of them is in the last write before a crash, and counts as unfinished.
  */
 
+import { baseOffset, lastOffsetDelta } from "../../protocol/records/batch.ts";
 import {
   type BatchVisitor,
   findNextValidBatch,
-  isValidBatchAt,
   scanBatches,
   scanPastDamage,
   type ScanRange,
   type ScanResult,
   type ScanSource,
+  validBatchAt,
 } from "./batch_scan.ts";
 import { followsSync } from "./sync_evidence.ts";
 
@@ -51,6 +52,13 @@ export async function scanToEnd(
     const result = await scanBatches(source, from, visit);
     if (result.stop !== "corrupt" && result.stop !== "incomplete") return { ...result, gapOffset, tail: null };
     const { position, nextOffset: offset } = result;
+    const batch = await validBatchAt(source, position, range.endPosition);
+    // A torn write leaves zeros, so it can only lower a base offset.
+    if (batch !== null && !(baseOffset(batch) >= 0 && baseOffset(batch) < offset)) {
+      gapOffset ??= offset;
+      from = { ...range, position: position + batch.length, minOffset: offset + lastOffsetDelta(batch) + 1 };
+      continue;
+    }
     const rest = { ...range, position, minOffset: offset };
     const next = await findNextValidBatch(source, rest);
     const provesSync: BatchVisitor = (bytes, start) => followsSync(bytes, start, epoch);
@@ -58,7 +66,7 @@ export async function scanToEnd(
     if (!isDurable || next.kind !== "batch") {
       // The pages of one write may be stored out of order, so even valid batches after the damage prove nothing.
       const isWorthKeeping = isDurable || next.kind === "batch" || next.kind === "nested" ||
-        await isValidBatchAt(source, position, range.endPosition);
+        batch !== null;
       return { ...result, gapOffset, tail: { position, offset, bytes: range.endPosition - position, isWorthKeeping } };
     }
     gapOffset ??= offset;

@@ -60,7 +60,7 @@ export function listedSegments(folder: ListedFolder): ListedSegments {
   const replacements = Object.entries(checkpoint?.replacements ?? {});
   for (const [name, text] of replacements) {
     const former = listed.get(name);
-const replacement = Fingerprint.parse(text)!;
+    const replacement = Fingerprint.parse(text)!;
     if (folder.replaced.has(name)) {
       listed.set(name, { bytes: replacement.bytes, fingerprint: replacement, isReplaced: true });
     } // The new file may be the one that was lost, and may come back.

@@ -12,6 +12,7 @@
  * 5. **Recovery.** Once the errors have ended and the files are back or given up, consumers reach the end, and the
  *    broker is healthy. That takes no repair if each harmed segment is back or in the backup, and was on record. If
  *    all good copies are back before any repair, none gives up an acknowledged record.
+ * 6. **Agreement.** `inspect-partition --verify`, `kaas repair`, health and the next leader find the same losses.
  *
  * There are two exceptions, and `evidence.ts` decides where each applies:
  *
@@ -24,7 +25,7 @@
 
 import { contains, type OffsetRange } from "../../../../../lib/base/offset_range.ts";
 
-export type Rule = "truth" | "preservation" | "finality" | "honesty" | "recovery";
+export type Rule = "truth" | "preservation" | "finality" | "honesty" | "recovery" | "agreement";
 
 export class Violation extends Error {
   override readonly name = "Violation";

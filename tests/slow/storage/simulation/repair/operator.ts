@@ -4,6 +4,7 @@ import { findDamage } from "../../../../../lib/admin/repair.ts";
 import type { OffsetRange } from "../../../../../lib/base/offset_range.ts";
 import type { Arrival } from "../../../../../lib/broker/partitions/partition_moves.ts";
 import { ignoreDiskError } from "../../../../../lib/volume/disk/disk.ts";
+import { askCommands } from "./agreement.ts";
 import type { Evidence } from "./evidence.ts";
 import type { Hazards } from "./hazards.ts";
 import { type Sent, Violation } from "./model.ts";
@@ -46,7 +47,9 @@ export class Operator {
     const { world, evidence } = this;
     evidence.observe();
     const hasFaults = world.activeFaults.length > 0;
+    const compare = await askCommands(world);
     await world.start(move && { ...move, from: "another broker", vacancy: undefined });
+    await compare();
     evidence.observe();
     evidence.started(hasFaults);
   }

@@ -57,7 +57,7 @@ export class World {
 
   constructor(
     readonly random: SeededRandom,
-    private readonly settings: TestBrokerOptions["settings"],
+    readonly settings: TestBrokerOptions["settings"],
     private readonly isTiered: boolean,
     private readonly flaws: Flaws,
   ) {
