@@ -44,6 +44,7 @@ export const CI_FILES: Readonly<Record<string, number>> = {
   "tests/slow/cluster/trouble/damage_test.ts": 45,
   "tests/slow/cluster/trouble/full_test.ts": 130,
   "tests/slow/cluster/trouble/lost_records_test.ts": 80,
+  "tests/slow/cluster/copied_folder_test.ts": 15,
   "tests/slow/cluster/wal_test.ts": 192,
   "tests/slow/storage/failover_reads_test.ts": 30,
   "tests/slow/volume/every_file_test.ts": 130,

@@ -65,8 +65,8 @@ for (
       [batch(0), malformed, batch(4)],
       /MALFORMED: .*offsets 2 to 3: .*--before-offset 4/,
     ],
-    ["a corrupt base offset", [batch(0), batch(4098), batch(4)], /CORRUPT: .*offsets 2 to 3: the stored base offset/],
-    ["a segment that ends early", [batch(0)], /GAP: offsets 2 to 5 are in no batch/],
+    ["a corrupt base offset", [batch(0), batch(4098), batch(4)], /LOST: offsets 2 to 3[^]*CORRUPT: .*base offset 4098/],
+    ["a segment that ends early", [batch(0)], /LOST: offsets 2 to 5: .* is shortened or damaged/],
   ] as const
 ) {
   Deno.test(`inspect-partition --verify names ${what}, and exits with 1`, () =>

@@ -238,12 +238,12 @@ clusterTest("A lost WAL is reported, and putting it back recovers its records", 
 
   assert.ok(succeeds("cp", "-r", `${dataFolder}/.moved/.`, `${dataFolder}/.wal@kaas`));
   await Deno.remove(`${dataFolder}/.moved`, { recursive: true });
-  await until(shows(/^(?!.*the write-ahead log is missing)/), "all partitions to find the WAL");
-  await adminText(`repair --yes --data ${dataFolder}`);
+  assert.match(await adminText(`repair --data ${dataFolder}`), /Nothing needs a repair/);
   await load.progress();
   await load.verify();
   assert.doesNotMatch(await health(), /stalled|lacks offsets|may have lost/);
-  assert.match(await adminText(`inspect-partition orders/15 --verify --data ${dataFolder}`), /no corruption/);
+  const verified = await adminText(`inspect-partition orders/15 --verify --data ${dataFolder}`);
+  assert.match(verified, /the log ends at offset \d{1,6}\n\s*no corruption/);
   assert.match(await adminText(`repair --data ${dataFolder}`), /Nothing needs a repair/);
   await broker.terminate();
   assert.deepEqual(walNames(cluster), []);

@@ -79,6 +79,7 @@ Deno.test("inspectPartition classifies a partition's segments without opening th
 
 Deno.test("An inspection reports inconsistencies", async () => {
   const { disk } = folderDisk({
+    [BEGUN_NAME]: new Uint8Array(0),
     [log(1, 4)]: new Uint8Array(0),
     [log(1, 6)]: batches(6),
     [log(1, 8)]: batches(8),
@@ -88,8 +89,8 @@ Deno.test("An inspection reports inconsistencies", async () => {
   const { findings, unwritten, takeover } = await inspectPartition(disk, "/data/t/0");
   assert.deepEqual(findings, [
     "recovery-checkpoint.json is damaged: not JSON",
-    "gap: offsets 2 to 3 are in no segment",
-    `gap: offsets 4 to 5: segment ${segmentStem(1, 4)} is empty`,
+    "no segment has offsets 2 to 3",
+    `${log(1, 4)} is empty`,
   ]);
   assert.deepEqual(unwritten.map((text) => text.split(":")[0]), [
     "the current manifest.json",
@@ -104,7 +105,7 @@ Deno.test("An inspection reports an empty partition folder only if it once had a
   assert.equal(inspection.epoch, null);
   assert.deepEqual(inspection.findings, []);
   const emptied = await inspectPartition(folderDisk({ [BEGUN_NAME]: new Uint8Array(0) }).disk, "/data/t/0");
-  assert.deepEqual(emptied.findings, ["there is no live segment"]);
+  assert.deepEqual(emptied.findings, ["no segment has offsets 0 and later, if any"]);
   assert.equal((await verifyPartition(folderDisk({}).disk, inspection)).batches, 0);
 });
 
@@ -120,7 +121,10 @@ Deno.test("A verification counts valid batches and reports the exact position of
   assert.equal(verification.batches, 3);
   assert.equal(verification.records, 6);
   assert.equal(verification.logEndOffset, 10);
-  assert.deepEqual(verification.gaps, [{ firstOffset: 6, endOffset: 8 }]);
+  assert.deepEqual(verification.losses.flatMap(({ offsets }) => offsets), [
+    { firstOffset: 2, endOffset: 4 },
+    { firstOffset: 6, endOffset: 8 },
+  ]);
   assert.deepEqual(
     verification.damages.map(({ segment, position, kind, isCorruption }) => [segment, position, kind, isCorruption]),
     [
@@ -143,7 +147,7 @@ Deno.test("A verification skips a segment that was removed meanwhile, and record
   assert.deepEqual(verification.vanished, [segmentStem(1, 0)]);
   assert.equal(verification.batches, 3);
   assert.deepEqual(verification.damages, []);
-  assert.deepEqual(verification.gaps, []);
+  assert.deepEqual(verification.losses, []);
 });
 
 Deno.test("An inspection reports a sealed segment that is missing, truncated or marked as damaged, once", async () => {
@@ -159,6 +163,8 @@ Deno.test("An inspection reports a sealed segment that is missing, truncated or 
       segmentBase: 10,
       bytePos: 0,
       highWatermark: 10,
+      leaderEpoch: 1,
+      logStartOffset: 2,
       sealedSizes,
       damaged: [log(1, 8)],
     }),
@@ -177,9 +183,9 @@ Deno.test("An inspection reports a sealed segment that is missing, truncated or 
     }),
   });
   assert.deepEqual((await inspectPartition(disk, "/data/t/0")).findings, [
-    `a leader has found damage in ${log(1, 8)}`,
     `${log(1, 4)} is missing`,
     `${log(1, 6)} had ${size} bytes, and has ${size - 1}`,
+    `a leader has found damage in ${log(1, 8)}`,
   ]);
 });
 

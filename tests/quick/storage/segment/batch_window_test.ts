@@ -23,7 +23,7 @@ const { bytes, starts } = log(2, 1, 3, 2);
 
 function find(changes: Partial<WindowRequest>, length = bytes.byteLength, of = bytes): Window {
   const all = { offset: 0, finalOffset: 100, limitOffset: 100, maxBytes: 1 << 20 };
-  const segment = { previousEnd: 0, endOffset: 8, isAtEnd: length === of.length, onCorrected() {} };
+  const segment = { previousEnd: 0, endOffset: 8, isAtEnd: length === of.length };
   return findWindow(of, length, { ...all, ...segment, ...changes });
 }
 
@@ -107,13 +107,13 @@ Deno.test("findWindow stops at bytes that are not a batch", () => {
   }
 });
 
-Deno.test("findWindow corrects any flipped bit of any base offset", () => {
+Deno.test("findWindow ends before a batch with any flipped bit in its base offset", () => {
   for (const start of starts.slice(0, -1)) {
     for (let bit = 0; bit < 64; bit++) {
       const damaged = bytes.slice();
       damaged[start + (bit >> 3)] ^= 1 << (bit & 7);
-      assert.deepEqual(find({}, damaged.length, damaged), find({}));
-      assert.deepEqual(damaged, bytes);
+      const window = find({}, damaged.length, damaged);
+      assert.deepEqual([window.kind, window.end ?? 0], [start === 0 ? "corrupt" : "batches", start], `bit ${bit}`);
     }
   }
 });

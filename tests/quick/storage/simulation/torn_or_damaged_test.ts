@@ -77,8 +77,8 @@ Deno.test("Whichever byte of a synced batch changes, later records keep their of
   for (const perCommit of [1, 4]) {
     const commits = numbers(0, 12 / perCommit).map(() => numbers(0, perCommit).map(() => batchOf(1)));
     for (const at of numbers(5 * length, length)) {
-      // The checksum covers neither the base offset, which recovery corrects, nor the leader epoch.
-      const isHarmless = at % length < 8 || (at % length >= 12 && at % length < 16);
+      // The checksum does not cover the leader epoch.
+      const isHarmless = at % length >= 12 && at % length < 16;
       const lost = isHarmless ? undefined : offsetRange(5, 6);
       const log = await recovered(commits, (file) => file.with(at, file[at] ^ 0x10), lost);
       const kept = numbers(0, 12).filter((offset) => isHarmless || offset !== 5);

@@ -37,7 +37,7 @@ storageTest("A corrupt log start offset in the manifest is ignored, and deletes 
   change(bench, "manifest.json", '"logStartOffset":1', '"logStartOffset":3');
   const next = await bench.takeOver(2);
   assert.deepEqual(await offsetsOf(next, 1), [1, 2, 3]);
-  assert.match(bench.messages.join(), /ignored damaged manifest .*wrong checksum/);
+  assert.match(bench.messages.join(), /ignored damaged side file .*manifest.json.*wrong checksum/);
   await next.relinquish();
 });
 

@@ -3,10 +3,11 @@
 import assert from "node:assert/strict";
 import { DiskError } from "../../../../../lib/volume/disk/disk.ts";
 import { forEachSeed, isReplay } from "../../../../support/seeds.ts";
+import { SeededRandom } from "../../../../support/simulation/seeded_random.ts";
 import { withOverrides } from "../../../../support/volumes/intercept.ts";
 import { type Rule, Violation } from "./model.ts";
 import { runSchedule } from "./schedule.ts";
-import type { Flaws } from "./world.ts";
+import { type Flaws, World } from "./world.ts";
 
 const SEEDS = 600;
 /** A flaw that so many schedules do not show would stay unnoticed. */
@@ -56,6 +57,27 @@ Deno.test("The simulation of repairs reaches the work that kaas may refuse for a
     for (const text of wanted) if (trace.includes(text)) wanted.delete(text);
   }
   assert.deepEqual([...wanted], []);
+});
+
+Deno.test("Health recovers without a request when the cause of a failed takeover has gone", async () => {
+  const world = new World(new SeededRandom(1), {}, false, {});
+  await world.start();
+  await world.log();
+  world.kill();
+  const untilMs = world.clock.monotonicMs() + 3000;
+  world.faults = [{
+    file: null,
+    operations: ["open"],
+    kind: "permission",
+    probability: 1,
+    victims: ["broker"],
+    untilMs,
+  }];
+  await world.start();
+  assert.match(world.problems.join(), /cannot be opened/);
+  await world.pass(8000);
+  assert.deepEqual(world.problems, []);
+  world.kill();
 });
 
 const isCopy = (path: string) => path.includes(".cut-");
