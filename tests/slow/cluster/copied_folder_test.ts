@@ -31,7 +31,7 @@ troubleTest(
     const section = readSource("docs/reference/volumes.md").split("## Moving a data folder")[1];
     const [copying, backingUp] = Array.from(section.matchAll(/```sh\n([^]*?)```/g), ([, text]) => text);
     using store = temporaryFolder();
-    using target = temporaryFolder();
+    const target = temporaryFolder();
     const settings = { "backup.url": store.url };
     await withCluster({ brokerCount: 1, settings }, async (cluster) => {
       const { dataFolder, brokers: [broker] } = cluster;
