@@ -25,9 +25,21 @@ export function fitsNeighbors(bytes: Uint8Array, start: number, { previousEnd, n
   const knownEnd = endOffset < Number.MAX_SAFE_INTEGER ? endOffset : previousEnd + 2 ** 31;
   if (stored < previousEnd || stored - knownEnd >= 2 ** 31) return false;
   const span = lastOffsetDelta(bytes, start) + 1;
+  // If the neighbors leave exactly room for this batch without a gap, it is at fault, unless one bit says that the next is.
+  if (nextBase === previousEnd + span) {
+    return !differInOneBit(stored, previousEnd) && differInOneBit(nextBase, stored + span);
+  }
   // A next batch that overlaps even the previous one is itself at fault.
   if (nextBase !== null) return stored + span <= nextBase || nextBase < previousEnd + span;
-  // The only batch that ends a file past its segment's end is an empty one; see `closingBatch`.
-  return endOffset !== Infinity &&
-    (stored + span <= endOffset || (stored >= endOffset && recordsCount(bytes, start) === 0));
+  if (endOffset === Infinity) return false;
+  if (stored < endOffset) return stored + span <= endOffset;
+  // The next segment hides a batch past the end offset, unless a flipped bit may have moved that batch there.
+  const isMoved = (endOffset - span >= previousEnd && differInOneBit(stored, endOffset - span)) ||
+    (recordsCount(bytes, start) > 0 && differInOneBit(stored, previousEnd));
+  return !isMoved;
+}
+
+function differInOneBit(a: number, b: number): boolean {
+  const difference = BigInt(a) ^ BigInt(b);
+  return (difference & (difference - 1n)) === 0n;
 }

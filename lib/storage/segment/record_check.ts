@@ -74,7 +74,7 @@ export function pastBadSectors(file: ScanSource, onError?: (error: DiskError) =>
 /** Returns an empty batch to end a segment with, so that the unused offsets before `endOffset` do not look lost. */
 export function closingBatch(segmentBase: number, endOffset: number): Uint8Array {
   // The batch normally gets offset `endOffset` − 1. If that overflows an index entry's relative offset, add 3, which
-  // puts it past the segment's end. Up to 0.8.0, kaas would take 1 or 2 for a flipped bit.
+  // puts it past the segment's end. Adding 1 or 2 could look like one flipped bit to `base_offset.ts`.
   const isTooFar = endOffset - segmentBase > MAX_SEGMENT_OFFSETS;
   return buildBatch({ records: [], baseOffset: endOffset - 1 + (isTooFar ? 3 : 0), lastOffsetDelta: 0 });
 }

@@ -53,8 +53,8 @@ export async function scanToEnd(
     if (result.stop !== "corrupt" && result.stop !== "incomplete") return { ...result, gapOffset, tail: null };
     const { position, nextOffset: offset } = result;
     const batch = await validBatchAt(source, position, range.endPosition);
-    // A torn write leaves zeros, so it can only lower a base offset.
-    if (batch !== null && !(baseOffset(batch) >= 0 && baseOffset(batch) < offset)) {
+    // Only the base offset is wrong. A torn write would have left zeros in its first bytes.
+    if (batch !== null && [0, 1, 2, 3, 4, 5, 6].every((bytes) => baseOffset(batch) !== offset % 256 ** bytes)) {
       gapOffset ??= offset;
       from = { ...range, position: position + batch.length, minOffset: offset + lastOffsetDelta(batch) + 1 };
       continue;

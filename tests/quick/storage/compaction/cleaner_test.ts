@@ -622,7 +622,6 @@ storageTest("Compaction stops at a segment that ends early, and resumes when tha
 
 for (
   const [what, files, expected] of [
-    ["the batch after it has a flipped bit", { 0: [0, 2, 2, 4], 5: [] }, [0, 2, 3, 4]],
     ["it spans the end offset, after an unfinished merge", { 0: [0, 4], 2: [2, 3, 4], 5: [] }, [0, 2, 3, 4]],
     ["the empty active segment is missing", { 0: [0, 4] }, [0, 4]],
   ] as const
@@ -638,6 +637,14 @@ for (
     await log.relinquish();
   });
 }
+
+storageTest("A flipped base offset after a gap of compaction costs only its own batch", async (bench) => {
+  const batches = [0, 2, 2, 4].map((baseOffset) => buildBatch({ baseOffset, records: [{ value }] }));
+  Deno.writeFileSync(bench.path(`${segmentStem(1, 0)}.log`), concatenate(batches));
+  Deno.writeFileSync(bench.path(`${segmentStem(1, 5)}.log`), new Uint8Array());
+  bench.writeJson("manifest.json", { epoch: 2, highWatermark: 5, logStartOffset: 0 });
+  await assert.rejects(bench.takeOver(3, compacting), /to give up offset 3$/);
+});
 
 storageTest("A coordinator stays fenced after its successor's marker is compacted away", async (bench) => {
   const markerOf = (coordinatorEpoch: number) =>

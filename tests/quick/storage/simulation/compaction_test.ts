@@ -96,7 +96,7 @@ async function runHistory(seed: number): Promise<{ passes: number; removed: numb
   await log.relinquish();
   const inspection = await inspectPartition(disk, FOLDER);
   const verification = await verifyPartition(disk, inspection);
-  assert.deepEqual([verification.damages, verification.gaps, inspection.leftovers, inspection.foreign], [
+  assert.deepEqual([verification.damages, verification.losses, inspection.leftovers, inspection.foreign], [
     [],
     [],
     [],

@@ -5,7 +5,6 @@
 import assert from "node:assert/strict";
 import { baseOffset, checkBatch, Compression, nextOffset } from "../../../../lib/protocol/records/batch.ts";
 import { buildBatch } from "../../../../lib/protocol/records/record.ts";
-import { inlineCleaner } from "../../../../lib/storage/compaction/cleaning_task.ts";
 import { defaultLogConfig, type LogConfig } from "../../../../lib/storage/log/log_config.ts";
 import { PartitionLog } from "../../../../lib/storage/partition_log.ts";
 import { LossError } from "../../../../lib/storage/repair/loss_report.ts";
@@ -140,24 +139,9 @@ function seeded(name: string, run: (world: DamagedLog) => Promise<void>): void {
   Deno.test(name, () => forEachSeed(70, (seed) => run(new DamagedLog(new SeededRandom(seed)))));
 }
 
-seeded("A flipped bit in a base offset loses nothing, through takeovers and compaction", async (world) => {
-  await world.fill();
-  await world.flip(8);
-  const executor = inlineCleaner({ moved() {}, isDue: () => false, pause: () => Promise.resolve() });
-  for (let leader = 0; leader < 2; leader++) {
-    const log = await world.takeOver({ compacts: true, segmentBytes: 100_000 });
-    assert.equal(log.logEndOffset, world.model.length);
-    assert.deepEqual(await world.unreadable(log), []);
-    await world.checkLookups(log);
-    const options = { dedupeBytes: 100_000, loadFactor: 0.9, ioBufferBytes: 200, executor, mayChange: () => true };
-    assert.equal((await log.clean(options)).kind, "cleaned");
-    await log.relinquish();
-  }
-});
-
-seeded("A flipped bit anywhere in a segment costs at most its batch, and never silently", async (world) => {
-  await world.fill({ killed: 0 });
-  const { first, end } = await world.flip(world.random.pick([27, Infinity]));
+async function flipCostsOneBatch(world: DamagedLog, killed: number, amongBytes: number): Promise<void> {
+  await world.fill({ killed });
+  const { first, end } = await world.flip(amongBytes);
   let log = await world.takeOver().catch((error) => error instanceof LossError ? error : Promise.reject(error));
   if (log instanceof LossError) {
     assert.deepEqual(log.losses.flatMap(({ offsets }) => offsets), [offsetRange(first, end)]);
@@ -168,7 +152,17 @@ seeded("A flipped bit anywhere in a segment costs at most its batch, and never s
   } else assert.deepEqual((await world.unreadable(log)).filter((offset) => offset < first || offset >= end), []);
   assert.equal(log.logEndOffset, world.model.length);
   await log.relinquish();
-});
+}
+
+seeded(
+  "A flipped bit in a base offset costs at most its batch, even after a crash",
+  (world) => flipCostsOneBatch(world, 0.5, 8),
+);
+
+seeded(
+  "A flipped bit anywhere in a segment costs at most its batch, and never silently",
+  (world) => flipCostsOneBatch(world, 0, world.random.pick([27, Infinity])),
+);
 
 seeded(
   "Retention deletes no record early and all records eventually, despite wrong headers and indexes",
