@@ -2,7 +2,6 @@ import { offsetsText, union } from "../base/offset_range.ts";
 import type { DataFolders } from "../cluster/topics/data_folders.ts";
 import { isInTransaction } from "../storage/image/log_image.ts";
 import { currentLosses } from "../storage/inspection/survey.ts";
-import { hasUnreportedLoss } from "../storage/migrations/legacy_losses.ts";
 import { stubPathOf } from "../storage/remote/stub.ts";
 import { acceptLosses, type Loss, recordedLosses, shownOffsets } from "../storage/repair/loss_report.ts";
 import { readSnapshot } from "../storage/side_files/producer_snapshot.ts";
@@ -23,7 +22,7 @@ export async function findLostRecords(disk: Disk, folders: DataFolders): Promise
   const damages: Damage[] = [];
   for await (const { partition, folder, isDeleted } of partitionsOf(disk, folders)) {
     const recorded = await recordedLosses(disk, folder);
-    const current = await currentLosses(disk, folder, options).catch(ignoreDiskError);
+    const current = await currentLosses(disk, folder, { ...options, isUnserved: isDeleted }).catch(ignoreDiskError);
     // Only the leader knows of its own read errors, and of lost objects.
     const remains = async ({ segment, mayPass }: Loss) =>
       mayPass || (current?.some((loss) => loss.segment === segment) ?? true) ||
@@ -33,10 +32,10 @@ export async function findLostRecords(disk: Disk, folders: DataFolders): Promise
     if (losses.length > 0) {
       const effect = effectOf(partition, losses, await mayHaveTransactions(disk, folder));
       damages.push({ files: [folder], effect, repair: () => acceptLosses(disk, folder, losses) });
-    } else if (current?.length || (!isDeleted && await hasUnreportedLoss(disk, folder))) {
-      const problems = current?.length ? `: ${current.map(({ problem }) => problem).join("; ")}` : "";
+    } else if (current?.length) {
+      const problems = current.map(({ problem }) => problem).join("; ");
       const opening = isDeleted ? "Try to undelete the topic" : "Let a broker of this version open or read it";
-      const effect = `${partition} may lack records${problems}. If you have the right files, put them back. ` +
+      const effect = `${partition} may lack records: ${problems}. If you have the right files, put them back. ` +
         `${opening}, and run this command again.`;
       damages.push({ files: [folder], effect });
     }

@@ -4,6 +4,7 @@
  */
 
 import { basename, dirname } from "node:path";
+import { intersection, rangeOf } from "../../base/offset_range.ts";
 import { LOSS_NAME } from "../../partition_state.ts";
 import type { ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { Fence, LEADER_ROLE } from "../../volume/fence.ts";
@@ -25,13 +26,23 @@ export interface SurveyOptions extends Partial<Pick<ReplaySource, "walReader" | 
   /** Whether to read all segments, and not only those that are reported, or doubtful by their names and sizes. */
   readonly readsAll?: boolean;
   readonly compacts?: boolean;
+  /** See `Takeover`. */
+  readonly isUnserved?: boolean;
 }
 
 /** @throws {DiskError} */
-export async function readExpectedLog(disk: ReadOnlyDisk, folder: string, compacts = false) {
+export async function readExpectedLog(
+  disk: ReadOnlyDisk,
+  folder: string,
+  { compacts, isUnserved }: SurveyOptions = {},
+) {
   const ownerEpoch = Fence.ownerEpoch(await disk.list(folder), LEADER_ROLE);
   const facts = await readFolderFacts(disk, folder, await readPartitionFolder(disk, folder));
-  return { ...facts, ...expectedLog({ ...facts, compacts, wasLeftOpen: ownerEpoch !== null }), ownerEpoch };
+  return {
+    ...facts,
+    ...expectedLog({ ...facts, compacts, wasLeftOpen: isUnserved || ownerEpoch !== null }),
+    ownerEpoch,
+  };
 }
 
 /** Returns what the write-ahead log adds to a .log file; nothing unless it is a partition's last. @throws {DiskError} */
@@ -46,12 +57,12 @@ export async function patchesFor(disk: ReadOnlyDisk, path: string): Promise<read
 export async function currentLosses(disk: ReadOnlyDisk, folder: string, options: SurveyOptions = {}): Promise<Loss[]> {
   const first = await survey(disk, folder, options);
   if (first.length === 0) return [];
-  const second = await survey(disk, folder, { compacts: options.compacts }, first.map(({ segment }) => segment));
+  const second = await survey(disk, folder, { ...options, readsAll: false }, first.map(({ segment }) => segment));
   return second.filter((loss) => first.some(({ segment, found }) => segment === loss.segment && found === loss.found));
 }
 
 async function survey(disk: ReadOnlyDisk, folder: string, options: SurveyOptions, chosen?: readonly string[]) {
-  const log = await readExpectedLog(disk, folder, options.compacts);
+  const log = await readExpectedLog(disk, folder, options);
   const { walReader = new WalReader(), assignedMs } = options;
   const replay = await readWalReplay({ disk, folder, walReader, assignedMs }, log.pointers, log.expected.at(-1));
   const budget = new HandleBudget(1);
@@ -60,11 +71,15 @@ async function survey(disk: ReadOnlyDisk, folder: string, options: SurveyOptions
   );
   const saved = log.names.has(LOSS_NAME) ? (await reportFile(disk, folder).read()).value : { losses: [] };
   const earlier = earlierLosses(saved, { segments, inherited: inheritedLosses(log) });
+  const doubted = earlier.flatMap((loss) => loss.doubted);
   const last = log.expected.slice(-1).map(logNameOf);
   const due = new Set(
     chosen ?? [
       ...doubtsOf(log).keys(),
-      ...saved?.losses.map(({ segment }) => segment) ?? last,
+      ...saved?.losses.map(({ segment }) => segment) ?? [],
+      ...segments.filter((one) => intersection(doubted, rangeOf(one)).length > 0).map(({ logPath }) =>
+        basename(logPath)
+      ),
       ...last.filter((name) => !isContinued(log, log.sizes!.get(name) ?? 0, replay)),
     ],
   );
@@ -75,7 +90,7 @@ async function survey(disk: ReadOnlyDisk, folder: string, options: SurveyOptions
     isStopped: () => false,
   };
   const findings = await Array.fromAsync(
-    segments.filter(({ logPath }) => options.readsAll || due.has(basename(logPath))),
+    segments.filter((one) => options.readsAll || due.has(basename(one.logPath))),
     (segment) => examine(read, segment, { earlier, storedExtent: undefined, readsRemote: false }),
   );
   return findings.flatMap(({ loss }) => loss ?? []);

@@ -5,16 +5,15 @@
 
 import { Buffer } from "node:buffer";
 import * as z from "zod";
-import { difference, intersection, type OffsetRange, rangesFrom, union } from "../../base/offset_range.ts";
+import { difference, intersection, type OffsetRange, union } from "../../base/offset_range.ts";
 import { type LegacyLossFile, logFileName, SNAPSHOT_NAME, stemOfFile } from "../../partition_state.ts";
 import { copyInto, readAt } from "../../volume/disk/copy_file.ts";
-import type { ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { JsonFile } from "../../volume/disk/json_file.ts";
 import type { EarlierLoss } from "../repair/loss_report.ts";
 import { asidePath, keepSegment, type Leader } from "../repair/set_aside.ts";
 import type { Segment } from "../segment/segment.ts";
 import type { ProducerSnapshot } from "../side_files/producer_snapshot.ts";
-import { checkpointFile, readCheckpoint, type RecoveryCheckpoint } from "../side_files/recovery_checkpoint.ts";
+import { checkpointFile, type RecoveryCheckpoint } from "../side_files/recovery_checkpoint.ts";
 import { type Patch, patchedSize, patchedSource, readWalReplay, type ReplaySource } from "../wal/wal_replay.ts";
 
 const request = z.object({ offsets: z.array(z.object({ firstOffset: z.int(), endOffset: z.int() })) });
@@ -37,12 +36,6 @@ export function inheritedLosses({ checkpoint, snapshot }: Pick<LegacyLog, "check
   const doubted = union([...checkpoint?.lost ?? [], ...snapshot?.lost ?? []]);
   const isDerived = (snapshot?.incompleteBelow ?? Infinity) > doubted[0]?.firstOffset;
   return { losses: doubted.length > 0 ? [{ doubted }] : [], isDerived };
-}
-
-/** Whether the checkpoint has a loss that no takeover has moved to the report yet. @throws {DiskError} */
-export async function hasUnreportedLoss(disk: ReadOnlyDisk, folder: string): Promise<boolean> {
-  const { lost = [], logStartOffset = 0 } = (await readCheckpoint(disk, folder)).value ?? {};
-  return rangesFrom(lost, logStartOffset).length > 0;
 }
 
 /**

@@ -1,16 +1,14 @@
 /** Holds what the commands say about a folder, while no broker runs, against what the next leader finds there. */
 
 import { findDamage } from "../../../../../lib/admin/repair.ts";
-import { offsetsText } from "../../../../../lib/base/offset_range.ts";
+import { offsetsText, rangesFrom } from "../../../../../lib/base/offset_range.ts";
 import { ACCEPTED_LOSS_NAME } from "../../../../../lib/partition_state.ts";
-import { currentLosses } from "../../../../../lib/storage/inspection/survey.ts";
-import { recordedLosses } from "../../../../../lib/storage/repair/loss_report.ts";
+import { currentLosses, readExpectedLog } from "../../../../../lib/storage/inspection/survey.ts";
+import { recordedLosses, shownOffsets } from "../../../../../lib/storage/repair/loss_report.ts";
 import { Violation } from "./model.ts";
 import type { World } from "./world.ts";
 
 const FOLDER = "data/t/0";
-
-const textOf = ({ segment, offsets }) => `${segment} (${offsetsText(offsets)})`;
 
 /** Asks the commands. Returns the check to run once a broker has started. */
 export async function askCommands(world: World): Promise<() => Promise<void>> {
@@ -20,6 +18,10 @@ export async function askCommands(world: World): Promise<() => Promise<void>> {
   if (!isComparable || files.get(ACCEPTED_LOSS_NAME)) return () => Promise.resolve();
   const compacts = `${settings!["log.cleanup.policy"]}`.includes("compact");
   const verified = await currentLosses(disk, FOLDER, { readsAll: true, compacts });
+  const { logStartOffset } = await readExpectedLog(disk, FOLDER);
+  const textOf = (loss) => `${loss.segment} (${offsetsText(rangesFrom(shownOffsets(loss), logStartOffset))})`;
+  // Only a read finds other damage.
+  const isEvident = verified.some(({ segment }) => !files.get(segment));
   const damages = await findDamage({ disk, random, dataFolder: "data" });
   const repair = damages.find((damage) => damage.files.includes(FOLDER));
   const disagree = (what: string) => {
@@ -31,7 +33,6 @@ export async function askCommands(world: World): Promise<() => Promise<void>> {
     if (world.broker === null) return;
     const { partition } = world.broker;
     if (partition.failedToOpen && verified.length === 0) disagree(`the partition ${partition.failure}`);
-    const isEvident = verified.some(({ found }) => found.startsWith("no file"));
     if (isEvident && !repair) disagree("kaas repair finds none");
     if (isEvident && world.problems.length === 0) disagree("the broker is healthy");
     const recorded = (await recordedLosses(disk, FOLDER)).map(textOf);
