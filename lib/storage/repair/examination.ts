@@ -13,8 +13,7 @@ import type { LogDamage } from "../segment/log_damage.ts";
 import { isBadSector, MAX_SEGMENT_OFFSETS, pastBadSectors, wholeSegment } from "../segment/record_check.ts";
 import type { Segment } from "../segment/segment.ts";
 import { scanToEnd } from "../segment/torn_tail.ts";
-import type { LogTail } from "../takeover/expected_log.ts";
-import { patchedSize, patchedSource } from "../wal/wal_replay.ts";
+import { patchedSize, patchedSource, type WalReplay } from "../wal/wal_replay.ts";
 import type { EarlierLoss, Loss } from "./loss_report.ts";
 import type { SegmentCopy } from "./salvage.ts";
 import type { Leader } from "./set_aside.ts";
@@ -22,6 +21,21 @@ import { decide, END_TABLE, SEGMENT_TABLE, type SegmentVerdict } from "./verdict
 
 /** A log whose former end is unknown goes on a whole segment's worth of offsets later, so that none is reused. */
 const SKIPPED_OFFSETS = MAX_SEGMENT_OFFSETS + 1;
+
+/** What is known about the end of a log, apart from the file of the last segment. */
+export interface LogTail {
+  readonly replay: WalReplay;
+  /** The offset below which the side files, the backup or a handover show the log to have been synced. */
+  readonly syncedOffset: number;
+  /** The offset that the side files name, whichever program wrote them. Damage below it is no torn tail. */
+  readonly claimedOffset: number;
+  /** Whether records may have followed the synced offset, because nothing shows that the log was closed there. */
+  readonly mayHaveGrown: boolean;
+  /** Whether the manifest implies a later segment, of which not even the name is known. */
+  readonly lacksLater: boolean;
+  /** Whether even a manifest of another program implies one. Compaction may then have left gaps in the last file. */
+  readonly mayBeSealed: boolean;
+}
 
 /** What an examination needs of a log. */
 export interface ReadLog {

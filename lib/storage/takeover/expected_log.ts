@@ -5,9 +5,9 @@
 
 import { type OffsetRange, offsetsText, union } from "../../base/offset_range.ts";
 import { BEGUN_NAME, CLEANER_CHECKPOINT_NAME, type SegmentState, type WalPointer } from "../../partition_state.ts";
+import type { LogTail } from "../repair/examination.ts";
 import type { ProducerSnapshot } from "../side_files/producer_snapshot.ts";
 import { isOwn } from "../side_files/recovery_checkpoint.ts";
-import type { WalReplay } from "../wal/wal_replay.ts";
 import { hasFile, type ListedFolder, type ListedSegments, listedSegments, logNameOf } from "./listed_segments.ts";
 
 /** What has been read of a folder, and what is known apart from it. A side file is null if it is missing or damaged. */
@@ -21,21 +21,6 @@ export interface FolderFacts extends Omit<ListedFolder, "logStartOffset" | "isSt
   readonly backedUp?: OffsetRange | undefined;
   /** The offset below which the former leader says that it has synced the log. */
   readonly handedOverOffset?: number | undefined;
-}
-
-/** What is known about the end of a log, apart from the file of the last segment. */
-export interface LogTail {
-  readonly replay: WalReplay;
-  /** The offset below which the side files, the backup or a handover show the log to have been synced. */
-  readonly syncedOffset: number;
-  /** The offset that the side files name, whichever program wrote them. Damage below it is no torn tail. */
-  readonly claimedOffset: number;
-  /** Whether records may have followed the synced offset, because nothing shows that the log was closed there. */
-  readonly mayHaveGrown: boolean;
-  /** Whether the manifest implies a later segment, of which not even the name is known. */
-  readonly lacksLater: boolean;
-  /** Whether even a manifest of another program implies one. Compaction may then have left gaps in the last file. */
-  readonly mayBeSealed: boolean;
 }
 
 export interface ExpectedLog extends FolderFacts, ListedFolder, ListedSegments {

@@ -5,10 +5,11 @@
 
 import type { Entry } from "../../volume/disk/disk.ts";
 import { FencedError } from "../../volume/fence.ts";
+import type { LogTail } from "../repair/examination.ts";
 import { LogDamage } from "../segment/log_damage.ts";
 import type { Segment } from "../segment/segment.ts";
 import { readWalReplay, type ReplaySource } from "../wal/wal_replay.ts";
-import { expectedLog, type LogTail } from "./expected_log.ts";
+import { expectedLog } from "./expected_log.ts";
 import { readFolderFacts } from "./folder_facts.ts";
 import { FoundFiles } from "./found_files.ts";
 import { type FoundFolder, foundSegment } from "./found_segment.ts";
