@@ -4,7 +4,7 @@
  * batch does not, because a broker may still be writing it.
  */
 
-import { basename, resolve } from "node:path";
+import { basename, dirname, resolve } from "node:path";
 import { Command } from "@commander-js/extra-typings";
 import { CommandFailure } from "../../lib/base/command_errors.ts";
 import { counted } from "../../lib/base/counted.ts";
@@ -14,7 +14,8 @@ import { sizeInBytes } from "../../lib/protocol/records/batch.ts";
 import { RecordsFault } from "../../lib/protocol/records/fault.ts";
 import { type BatchRecord, recordsOf } from "../../lib/protocol/records/record.ts";
 import { walkSegmentFile } from "../../lib/storage/inspection/segment_walk.ts";
-import { patchesFor } from "../../lib/storage/inspection/survey.ts";
+import { walPatchesIn } from "../../lib/storage/inspection/survey.ts";
+import type { Patch } from "../../lib/storage/wal/wal_replay.ts";
 import { DiskError, ignoreDiskError } from "../../lib/volume/disk/disk.ts";
 import { isDescriptor } from "../../lib/volume/disk/input_file.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
@@ -38,9 +39,10 @@ export function dumpSegmentCommand({ terminal, giveUp }: CommandContext, endWith
       await giveUp("env", "net", "write");
       const dump = new Dump(terminal, options.json === true, options.records === true);
       const outcomes = options.committed ? new TransactionOutcomes() : null;
+      const walPatches = await walPatchesOf(paths);
       // A transaction's marker follows its records, so the files are read twice.
       for (const path of outcomes ? paths.filter((path) => !isShareState(path)) : []) {
-        await walk(path, (bytes, position) => outcomes!.add(path, batchHeader(bytes, position)), () => {});
+        await walk(path, walPatches, (bytes, position) => outcomes!.add(path, batchHeader(bytes, position)), () => {});
       }
       for (const path of paths) {
         if (paths.length > 1) dump.begin(path);
@@ -48,7 +50,7 @@ export function dumpSegmentCommand({ terminal, giveUp }: CommandContext, endWith
           if (outcomes?.isCommitted(path, batchHeader(bytes, position)) ?? true) dump.batch(bytes, position);
         };
         if (isShareState(path)) terminal.err(`skipped ${path}: it has the state of share groups\n`);
-        else await walk(path, show, (damage) => dump.damage(damage));
+        else await walk(path, walPatches, show, (damage) => dump.damage(damage));
       }
       const open = outcomes?.openOffsets() ?? [];
       if (open.length > 0) {
@@ -65,13 +67,27 @@ function isShareState(path: string): boolean {
   return basename(path).startsWith(SHARE_PREFIX);
 }
 
-async function walk(path: string, onBatch: Dump["batch"], onDamage: Dump["damage"]): Promise<void> {
+/** Returns what write-ahead logs add to the files in the folders of `paths`, by absolute path. */
+async function walPatchesOf(paths: readonly string[]): Promise<Map<string, readonly Patch[]>> {
+  const all = new Map<string, readonly Patch[]>();
+  for (const folder of new Set(paths.map((path) => dirname(resolve(path))))) {
+    // A file on its own may lie in a folder that cannot be listed.
+    const found = await walPatchesIn(realDisk, folder).catch(ignoreDiskError);
+    for (const [name, patches] of found ?? []) all.set(resolve(folder, name), patches);
+  }
+  return all;
+}
+
+async function walk(
+  path: string,
+  walPatches: ReadonlyMap<string, readonly Patch[]>,
+  onBatch: Dump["batch"],
+  onDamage: Dump["damage"],
+): Promise<void> {
   if (isDescriptor(path)) throw new CommandFailure(`cannot read ${path}: expected a regular file, not a pipe`);
   try {
-    // A file on its own may lie in a folder that cannot be listed.
-    const patches = await patchesFor(realDisk, resolve(path)).catch(ignoreDiskError) ?? [];
     // The file need not be the last of its log, so it may have gaps anywhere.
-    const range = { minOffset: 0, endOffset: Number.MAX_SAFE_INTEGER, patches };
+    const range = { minOffset: 0, endOffset: Number.MAX_SAFE_INTEGER, patches: walPatches.get(resolve(path)) };
     await walkSegmentFile(
       realDisk,
       path,

@@ -3,7 +3,7 @@
  * leader knows what the backup and the object store have.
  */
 
-import { basename, dirname } from "node:path";
+import { basename } from "node:path";
 import { intersection, rangeOf } from "../../base/offset_range.ts";
 import { LOSS_NAME } from "../../partition_state.ts";
 import type { ReadOnlyDisk } from "../../volume/disk/disk.ts";
@@ -45,12 +45,11 @@ export async function readExpectedLog(
   };
 }
 
-/** Returns what the write-ahead log adds to a .log file; nothing unless it is a partition's last. @throws {DiskError} */
-export async function patchesFor(disk: ReadOnlyDisk, path: string): Promise<readonly Patch[]> {
-  const folder = dirname(path);
+/** Returns what the write-ahead log adds to a partition's last segment, by the name of its .log file. @throws {DiskError} */
+export async function walPatchesIn(disk: ReadOnlyDisk, folder: string): Promise<Map<string, readonly Patch[]>> {
   const { pointers, expected } = await readExpectedLog(disk, folder);
-  const segment = expected.slice(-1).find((last) => logNameOf(last) === basename(path));
-  return segment ? (await readWalReplay({ disk, folder, walReader: new WalReader() }, pointers, segment)).patches : [];
+  const { patches } = await readWalReplay({ disk, folder, walReader: new WalReader() }, pointers, expected.at(-1));
+  return new Map(expected.slice(-1).map((last) => [logNameOf(last), patches]));
 }
 
 /** A leader that changes the folder meanwhile can feign a loss, so only one that is found twice counts. @throws {DiskError} */
