@@ -1,7 +1,7 @@
 import { offsetsText, union } from "../base/offset_range.ts";
 import type { DataFolders } from "../cluster/topics/data_folders.ts";
 import { isInTransaction } from "../storage/image/log_image.ts";
-import { currentLosses } from "../storage/inspection/survey.ts";
+import { currentLosses, type SurveyOptions } from "../storage/inspection/survey.ts";
 import { stubPathOf } from "../storage/remote/stub.ts";
 import { acceptLosses, type Loss, recordedLosses, shownOffsets } from "../storage/repair/loss_report.ts";
 import { readSnapshot } from "../storage/side_files/producer_snapshot.ts";
@@ -21,15 +21,17 @@ export async function findLostRecords(disk: Disk, folders: DataFolders): Promise
   const options = { walReader: new WalReader(), assignedMs: -Infinity };
   const damages: Damage[] = [];
   for await (const { partition, folder, isDeleted } of partitionsOf(disk, folders)) {
-    const recorded = await recordedLosses(disk, folder);
-    const current = await currentLosses(disk, folder, { ...options, isUnserved: isDeleted }).catch(ignoreDiskError);
+    const losses = await recordedLosses(disk, folder);
+    const survey = (more: SurveyOptions) =>
+      currentLosses(disk, folder, { ...options, isUnserved: isDeleted, ...more }).catch(ignoreDiskError);
+    let current = await survey({});
+    // Only brokers know whether a topic compacts, so the files must contradict the record in either case.
+    const contradicts = current && (current.length > 0) !== (losses.length > 0);
+    if (contradicts) current = await survey({ compacts: true, readsAll: losses.length === 0 });
     // Only the leader knows of its own read errors, and of lost objects.
-    const remains = async ({ segment, mayPass }: Loss) =>
-      mayPass || (current?.some((loss) => loss.segment === segment) ?? true) ||
-      await exists(disk, `${folder}/${stubPathOf(segment)}`);
-    const losses: Loss[] = [];
-    for (const loss of recorded) if (await remains(loss)) losses.push(loss);
-    if (losses.length > 0) {
+    const isHidden = async ({ segment, mayPass }: Loss) =>
+      mayPass || await exists(disk, `${folder}/${stubPathOf(segment)}`);
+    if (losses.length > 0 && (current?.length !== 0 || (await Array.fromAsync(losses, isHidden)).includes(true))) {
       const effect = effectOf(partition, losses, await mayHaveTransactions(disk, folder));
       damages.push({ files: [folder], effect, repair: () => acceptLosses(disk, folder, losses) });
     } else if (current?.length) {

@@ -334,7 +334,7 @@ backupTest("restore recovers users, ACLs and configs, and backup commands requir
   await using plain = await WireBroker.start();
   await assertRefused(/backup.url/, "topics create t --config remote.storage.enable=true", plain);
   await assertRefused(/needs the permission Read on the topic t/, "topics clone t mine --from backup", wire);
-  await admin("acls allow alice --operation Alter --on-cluster", wire);
+  await admin("acls allow alice --operation Alter --on-cluster --yes", wire);
   for (
     const command of ["backup run", "backup status", "backup verify", "topics restore other --from backup --execute"]
   ) {

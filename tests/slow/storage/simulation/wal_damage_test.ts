@@ -136,7 +136,7 @@ async function takeOverDamaged(world: WalWorld): Promise<number[]> {
 
 /**
  * Checks that nothing is lost any more, and that the WAL can then go.
- * @param unproven the partitions whose end was unknown, so that a person must confirm what has come back
+ * @param unproven the partitions whose last segment was lost too, so that a person must confirm what has come back
  */
 async function assertRecovers(world: WalWorld, unproven: number[] = []): Promise<WalNode> {
   const successor = world.node(0);
@@ -170,9 +170,8 @@ async function tryDamage(
   await world.setFile(path, damage(intact.slice()));
   const concerned = await takeOverDamaged(world);
   assert.ok(!concerned.includes(QUIET));
-  const losses = await Array.fromAsync(world.all, (index) => lossesOf(world, index));
   if (concerned.length > 0) await world.setFile(path, intact);
-  await assertRecovers(world, concerned.filter((index) => losses[index].some(({ isEndUnknown }) => isEndUnknown)));
+  await assertRecovers(world);
   if (concerned.length > 0) {
     const second = await newWorld();
     await second.setFile(path, damage(intact.slice()));
@@ -318,7 +317,7 @@ Deno.test("Putting a lost WAL folder back recovers its records, even while a new
   await world.pass(20_000, 1000);
   await running.write([QUIET]);
   await world.crash();
-  await assertRecovers(world, BUSY);
+  await assertRecovers(world);
 });
 
 Deno.test("A crash while a WAL loss is recorded or recovered neither hides the loss nor loses records", async () => {
@@ -335,7 +334,7 @@ Deno.test("A crash while a WAL loss is recorded or recovered neither hides the l
         await assert.rejects(world.node(1).lead([1]), LossError);
         await putBack();
       }
-      await assertRecovers(world, [1]);
+      await assertRecovers(world);
     }
   }
 });
@@ -375,7 +374,7 @@ for (const [lost, fate] of ["marker", "folder"].flatMap((lost) => [[lost, "put b
     }
 
     await putBack();
-    const [healed] = (await assertRecovers(world, lost === "folder" ? [0] : [])).logs;
+    const [healed] = (await assertRecovers(world)).logs;
     const outcome = await read(healed);
     assert.ok(outcome.kind === "batches");
     assert.deepEqual(outcome.abortedTransactions.map(({ firstOffset }) => firstOffset), [0]);
@@ -444,9 +443,9 @@ Deno.test("Putting back a lost WAL that has a torn commit recovers all acknowled
     hung.resolve(false);
     await leader.wal.abandon();
     const putBack = await moveFolderAway(world);
-    const offline = await takeOverDamaged(world);
+    await takeOverDamaged(world);
     await putBack();
-    await assertRecovers(world, offline);
+    await assertRecovers(world);
   }));
 
 Deno.test("An earlier session's WAL folder is not accepted in place of a lost one", async () => {
@@ -463,7 +462,7 @@ Deno.test("An earlier session's WAL folder is not accepted in place of a lost on
   await putBackEarlier();
   assert.deepEqual(await leadOrOffline(world.node(0), world.all), BUSY);
   await putBack();
-  await assertRecovers(world, BUSY);
+  await assertRecovers(world);
 });
 
 Deno.test("An idle partition that refers to a WAL from 30 sessions ago is not reported as damaged", async () => {
@@ -490,7 +489,7 @@ Deno.test("Consumers reach the end after a WAL is put back, although nothing was
   assert.deepEqual(await leadOrOffline(node, world.all), BUSY);
   await node.stop();
   await putBack();
-  await assertRecovers(world, BUSY);
+  await assertRecovers(world);
 });
 
 Deno.test("Giving up lost records does not change a file that a snapshot shares", async () => {

@@ -1,7 +1,7 @@
 /** Holds what the commands say about a folder, while no broker runs, against what the next leader finds there. */
 
 import { findDamage } from "../../../../../lib/admin/repair.ts";
-import { offsetsText, rangesFrom } from "../../../../../lib/base/offset_range.ts";
+import { difference, offsetsText, rangesFrom } from "../../../../../lib/base/offset_range.ts";
 import { ACCEPTED_LOSS_NAME } from "../../../../../lib/partition_state.ts";
 import { currentLosses, readExpectedLog } from "../../../../../lib/storage/inspection/survey.ts";
 import { recordedLosses, shownOffsets } from "../../../../../lib/storage/repair/loss_report.ts";
@@ -18,8 +18,9 @@ export async function askCommands(world: World): Promise<() => Promise<void>> {
   if (!isComparable || files.get(ACCEPTED_LOSS_NAME)) return () => Promise.resolve();
   const compacts = `${settings!["log.cleanup.policy"]}`.includes("compact");
   const verified = await currentLosses(disk, FOLDER, { readsAll: true, compacts });
-  const { logStartOffset } = await readExpectedLog(disk, FOLDER);
-  const textOf = (loss) => `${loss.segment} (${offsetsText(rangesFrom(shownOffsets(loss), logStartOffset))})`;
+  const { logStartOffset, givenUp } = await readExpectedLog(disk, FOLDER);
+  const textOf = (loss) =>
+    `${loss.segment} (${offsetsText(difference(rangesFrom(shownOffsets(loss), logStartOffset), givenUp))})`;
   // Only a read finds other damage.
   const isEvident = verified.some(({ segment }) => !files.get(segment));
   const damages = await findDamage({ disk, random, dataFolder: "data" });
