@@ -235,9 +235,12 @@ clusterTest("Dashboard and alert queries return data, and no metric is counted t
       );
     }
   }
-  // Without its threshold, each alert has a value. These brokers have no further workers, and no certificates.
+  // Without its threshold, each alert has a value. These brokers have no further workers or certificates, and the
+  // group has committed.
   for (const { alert, expr } of alerts.groups[0].rules) {
-    if (!/WorkerDown|Certificate/.test(alert)) await prometheus.finds(expr.replace(/ (==|<|>) [\d.]+$/, ""));
+    if (!/WorkerDown|Certificate|NeverCommitted/.test(alert)) {
+      await prometheus.finds(expr.replace(/ (==|<|>) [\d.]+$/, ""));
+    }
   }
 });
 

@@ -226,7 +226,9 @@ async function seenByClients(site) {
   const group = await tryAdmin("groups describe g --json", site);
   const groups = texts[1].replace(/ +\d+\.\d .*/g, "");
   const offsets = group.out.replace(/"(lagSeconds|stillSeconds|progress)": .*/g, "");
-  return general([described, groups, ...texts.slice(2), offsets].join("\n"));
+  // The console's user has signed in.
+  const rest = texts.slice(2).map((text) => text.replace(/User:\w+(?= at )/g, "User"));
+  return general([described, groups, ...rest, offsets].join("\n"));
 }
 
 Deno.test("Each change of the console is compared with its command", () => {

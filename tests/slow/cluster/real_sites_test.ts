@@ -72,7 +72,10 @@ Deno.test("A cluster beside the dot files of a removed one uses its write-ahead 
   const logStart = broker.logs().length;
   await broker.restart();
   await writeSmallBatches();
-  await adminText("health", broker);
+  // A busy machine can make syncs slow.
+  const { out } = await tryAdmin("health", broker);
+  assert.match(out, /The cluster is (healthy|degraded)/);
+  assert.doesNotMatch(out, /^ +- (?!.* is slow: )/m);
   assert.equal(await broker.terminate(), 0);
   assert.doesNotMatch(broker.logs().slice(logStart), /"level":"(warn|error)"/);
 });

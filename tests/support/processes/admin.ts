@@ -25,7 +25,7 @@ export function tryAdmin(
 /** Returns the output of a command that must succeed. */
 export async function adminText(command: Command, options?: AdminOptions): Promise<string> {
   const { code, out, err } = await tryAdmin(command, options);
-  assert.equal(code, 0, `${argumentsOf(command).join(" ")}: ${err}`);
+  assert.equal(code, 0, `${argumentsOf(command).join(" ")}: ${err || out}`);
   return out;
 }
 
