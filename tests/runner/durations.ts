@@ -23,6 +23,7 @@ export const CI_FILES: Readonly<Record<string, number>> = {
   "tests/slow/storage/simulation/compaction_crash_test.ts": 15,
   "tests/slow/storage/simulation/folder_move_crash_test.ts": 16,
   "tests/slow/storage/simulation/journal_crash_test.ts": 12,
+  "tests/slow/storage/simulation/repair/rare_losses_test.ts": 2,
   "tests/slow/storage/simulation/repair/repair_swarm_test.ts": 55,
   "tests/slow/storage/simulation/shrink_test.ts": 8,
   "tests/slow/storage/simulation/storage_topics_test.ts": 5,

@@ -23,22 +23,6 @@ Deno.test("No loss, and no attempt to repair it, makes things worse", async () =
   });
 });
 
-const rareSchedules = {
-  201627: "The backup heals a compacted segment whose neighbor was missing when it was made",
-  204409: "A file that is put back is read, although the former file only gives errors",
-  302291: "Another partition's file is not salvaged because it begins with the same marker",
-  303378: "More damage does not turn a recorded loss into an unfinished write",
-  91007391: "Compaction right after the first backup keeps the tombstones that the backup lacks",
-  93007579: "Health shows the loss of all segments of a copy that was never opened",
-  93007635: "An undelete does not take a merged segment for a lost one, although both checkpoints are gone",
-  95001323: "A repair salvages nothing from a file that read errors keep it from recognizing",
-  95004192: "Two corrupt base offsets in the last segment do not move the end of the log",
-  96010678: "A read that goes on into a segment in memory serves no unchecked bytes from its file",
-};
-for (const [seed, name] of Object.entries(rareSchedules)) {
-  Deno.test(name, async () => void await runSchedule(Number(seed)));
-}
-
 Deno.test("The simulation of repairs is deterministic for a seed", async () => {
   const traceOf = (seed: number) => runSchedule(seed).catch((error) => error.cause);
   for (let seed = 0; seed < 20; seed++) assert.deepEqual(await traceOf(seed), await traceOf(seed));
