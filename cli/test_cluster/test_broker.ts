@@ -105,8 +105,6 @@ export class TestBroker {
   }
 
   async crash(): Promise<void> {
-    const off = this.options.machine.switchOff();
-    this.internals.closeSockets();
-    await off;
+    await Promise.all([this.options.machine.switchOff(), this.internals.closeSockets()]);
   }
 }

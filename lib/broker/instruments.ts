@@ -16,8 +16,8 @@ export interface BrokerInternals {
   maintainLogs(): Promise<void>;
   /** Reads the assignment now, as if a controller had announced one. */
   pollAssignment(): void;
-  /** Closes the listeners and all connections, as the end of the process would. */
-  closeSockets(): void;
+  /** Closes the listeners and all connections, as the end of the process would. Resolves when the ports are free. */
+  closeSockets(): Promise<void>;
 }
 
 export interface Instruments {

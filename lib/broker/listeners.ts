@@ -36,7 +36,7 @@ export async function bindListeners(
     try {
       listeners.push(await bind(config, address, tls.find(({ security }) => security.name === name)));
     } catch (error) {
-      for (const listener of listeners) listener.close();
+      for (const listener of listeners) await listener.close();
       throw new Error(`listener ${name} cannot listen on ${hostname}:${port}`, { cause: error });
     }
   }

@@ -53,6 +53,7 @@ export class BrokerListener {
   readonly port: number;
   readonly #acceptors: readonly Acceptor[];
   readonly #stop = new AbortController();
+  #accepting: Promise<unknown> = Promise.resolve();
 
   /** `acceptors` must already be bound to `address`. */
   constructor(address: ListenerAddress, ...acceptors: Acceptor[]) {
@@ -78,7 +79,8 @@ export class BrokerListener {
 
   /** Accepts clients until {@link close}; resolves then. */
   async serve(registry: ConnectionRegistry, services: AcceptServices): Promise<void> {
-    await Promise.all(this.#acceptors.map((acceptor) => this.#acceptAll(acceptor, registry, services)));
+    this.#accepting = Promise.all(this.#acceptors.map((acceptor) => this.#acceptAll(acceptor, registry, services)));
+    await this.#accepting;
   }
 
   async #acceptAll(acceptor: Acceptor, registry: ConnectionRegistry, { clock, logger }: AcceptServices) {
@@ -96,6 +98,7 @@ export class BrokerListener {
         await sleep(clock, backoff.nextMs(), signal).catch(() => {});
         continue;
       }
+      if (signal.aborted) return socket.close();
       backoff.reset();
       const waitMs = this.#admit(socket, registry);
       accepted = waitMs > 0 ? 0 : accepted + 1;
@@ -104,11 +107,12 @@ export class BrokerListener {
     }
   }
 
-  /** Stops accepting. Existing connections stay open. */
-  close(): void {
-    if (this.#stop.signal.aborted) return;
+  /** Stops accepting at once, and resolves when the port is free. Existing connections stay open. */
+  async close(): Promise<void> {
+    if (!this.#stop.signal.aborted) this.#acceptors.forEach((acceptor) => acceptor.close());
     this.#stop.abort();
-    for (const acceptor of this.#acceptors) acceptor.close();
+    // Deno keeps a socket listening until its pending accept has ended.
+    await this.#accepting;
   }
 
   #admit(socket: AcceptedSocket, registry: ConnectionRegistry): number {

@@ -100,8 +100,8 @@ Deno.test("A broker's stop closes all files, and a restart has the same cluster 
 Deno.test("A broker's stop answers a delayed Fetch, refuses new connections, and is idempotent", async () => {
   await withFolder(async (folder) => {
     const disk = new HookedDisk();
-    const broker = await start(folder, { disk });
-    const { port } = broker.listeners[0];
+    const port = freePort();
+    const broker = await start(folder, { disk, settings: { listeners: [`PLAINTEXT://127.0.0.1:${port}`] } });
     const client = await connect(broker);
     await createTopic(client, "t", 1);
     await produce(client, "t", 1);

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { BrokerConnections } from "../../../../lib/network/client/broker_connections.ts";
 import { heartbeatRequest, heartbeatResponse } from "../../../../lib/protocol/messages/heartbeat.ts";
+import { freePort } from "../../../support/processes/ports.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 import { beat, heartbeat, toyBroker, type Toys } from "../server/toy_broker.ts";
 
@@ -40,9 +41,7 @@ Deno.test("BrokerConnections returns null for a broker that is unknown or not li
   const { connections, ask } = connectionsTo(() => null);
   assert.equal(await ask("1"), null);
   connections.close();
-  const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-  const { port } = listener.addr as Deno.NetAddr;
-  listener.close();
+  const port = freePort();
   const nobody = connectionsTo(() => port);
   assert.equal(await nobody.ask("1"), null);
   nobody.connections.close();

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { type Acceptor, BrokerListener } from "../../../../lib/network/server/listener.ts";
 import { apiVersionsRequest, apiVersionsResponse } from "../../../../lib/protocol/messages/api_versions.ts";
 import { RawClient } from "../../../support/clients/raw_client.ts";
+import { freePort } from "../../../support/processes/ports.ts";
 import { software, toyBroker } from "./toy_broker.ts";
 
 const address = { name: "TOY", hostname: "127.0.0.1", port: 0, advertisedHost: "toy.example", advertisedPort: null };
@@ -33,12 +34,37 @@ Deno.test("A client that connects after a listener binds, but before it accepts,
   client.close();
 });
 
-Deno.test("A closed listener refuses new connections, and existing ones keep working", async () => {
+Deno.test("The connections of a closed listener keep working", async () => {
   await using broker = toyBroker();
   const client = await broker.connect();
-  broker.listener.close();
+  await broker.listener.close();
   assert.equal((await client.call(apiVersionsRequest, apiVersionsResponse, 0, software)).errorCode, 0);
-  await assert.rejects(RawClient.connect(broker.port), Deno.errors.ConnectionRefused);
+});
+
+Deno.test("A listener's port is free as soon as it has closed, although an accept was pending", async () => {
+  await using broker = toyBroker();
+  const port = freePort();
+  const listener = BrokerListener.bind({ ...address, port });
+  void listener.serve(broker.registry, broker.services);
+  await listener.close();
+  await BrokerListener.bind({ ...address, port }).close();
+  await assert.rejects(RawClient.connect(port), Deno.errors.ConnectionRefused);
+});
+
+Deno.test("A client that is accepted just as the listener closes is disconnected", async () => {
+  await using broker = toyBroker();
+  const bound = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  const accept = () => bound.accept().finally(() => void listener.close());
+  const listener: BrokerListener = new BrokerListener(address, {
+    addr: bound.addr,
+    close: () => bound.close(),
+    accept,
+  });
+  const client = await RawClient.connect(listener.port);
+  await listener.serve(broker.registry, broker.services);
+  assert.equal(broker.registry.connections.size, 0);
+  await client.closedByBroker();
+  client.close();
 });
 
 Deno.test("A failing accept is logged once and tried again at growing intervals", async () => {
