@@ -3,6 +3,7 @@
  * .log and index files only with `--verify`. Read-only, and safe while a broker leads the partition.
  */
 
+import { resolve } from "node:path";
 import { Command } from "@commander-js/extra-typings";
 import { repairAdviceAt } from "../../lib/base/advice.ts";
 import { systemClock } from "../../lib/base/clock.ts";
@@ -13,6 +14,7 @@ import { sizeText, textTable } from "../../lib/base/text_table.ts";
 import { lastAssignment } from "../../lib/cluster/membership/assignment_file.ts";
 import { nodeIdOf } from "../../lib/cluster/membership/broker_record.ts";
 import { DataFolders } from "../../lib/cluster/topics/data_folders.ts";
+import { storedCompaction } from "../../lib/cluster/topics/stored_policy.ts";
 import { idFile } from "../../lib/cluster/topics/topic_files.ts";
 import { parsePartitionKey, segmentFileName } from "../../lib/partition_state.ts";
 import { inspectPartition, type PartitionInspection } from "../../lib/storage/inspection/partition_inspection.ts";
@@ -51,8 +53,11 @@ export function inspectPartitionCommand(context: CommandContext, endWith: SetExi
       try {
         const homeDirectory = await folderOf(partition, dataFolder);
         const leader = await leaderOf(homeDirectory);
-        const inspection = { ...await inspectPartition(realDisk, await directoryOf(homeDirectory)), leader };
-        const verification = options.verify === true ? await verifyWithProgress(inspection, terminal) : null;
+        const directory = await directoryOf(homeDirectory);
+        const compaction = await storedCompaction(realDisk, resolve(homeDirectory, "../.."));
+        const compacts = await compaction(resolve(homeDirectory, ".."));
+        const inspection = { ...await inspectPartition(realDisk, directory, compacts), leader };
+        const verification = options.verify === true ? await verifyWithProgress(inspection, compacts, terminal) : null;
         if (options.json === true) sayJson(terminal, inspection, verification);
         else sayText(terminal, inspection, verification);
         if (verification !== null && isCorrupt(verification)) endWith(exitCode.failure);
@@ -117,13 +122,18 @@ async function directoryOf(homeDirectory: string): Promise<string> {
   }
 }
 
-async function verifyWithProgress(inspection: PartitionInspection, terminal: Terminal): Promise<PartitionVerification> {
+async function verifyWithProgress(
+  inspection: PartitionInspection,
+  compacts: boolean,
+  terminal: Terminal,
+): Promise<PartitionVerification> {
   const bar = new ProgressBar(terminal, systemClock, inspection.liveBytes);
   try {
     return await verifyPartition(
       realDisk,
       inspection,
       (bytes, segment) => bar.advance(bytes, segmentFileName(segment.stem, "log")),
+      compacts,
     );
   } finally {
     bar.end();

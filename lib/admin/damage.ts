@@ -27,7 +27,13 @@ export async function* partitionsOf(disk: Disk, folders: DataFolders) {
       if (topicId === undefined) continue;
       for (const index of await foldersIn(`${parent}/${topic}`)) {
         const location = await folders.locate(`${parent}/${topic}/${index}`, topicId).catch(ignoreDiskError);
-        if (location) yield { partition: `${topic}/${index}`, folder: location.directory, isDeleted };
+        if (!location) continue;
+        yield {
+          partition: `${topic}/${index}`,
+          topicFolder: `${parent}/${topic}`,
+          folder: location.directory,
+          isDeleted,
+        };
       }
     }
   }

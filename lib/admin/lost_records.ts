@@ -1,7 +1,8 @@
 import { offsetsText, union } from "../base/offset_range.ts";
 import type { DataFolders } from "../cluster/topics/data_folders.ts";
+import { storedCompaction } from "../cluster/topics/stored_policy.ts";
 import { isInTransaction } from "../storage/image/log_image.ts";
-import { currentLosses, type SurveyOptions } from "../storage/inspection/survey.ts";
+import { surveyFolder } from "../storage/inspection/survey.ts";
 import { stubPathOf } from "../storage/remote/stub.ts";
 import { acceptLosses, type Loss, recordedLosses, shownOffsets } from "../storage/repair/loss_report.ts";
 import { readSnapshot } from "../storage/side_files/producer_snapshot.ts";
@@ -19,15 +20,12 @@ const UNDECIDED = "If a transaction may have ended there, read_committed consume
 export async function findLostRecords(disk: Disk, folders: DataFolders): Promise<Damage[]> {
   // One reading of an intact write-ahead log serves all partitions.
   const options = { walReader: new WalReader(), assignedMs: -Infinity };
+  const compacts = await storedCompaction(disk, folders.home);
   const damages: Damage[] = [];
-  for await (const { partition, folder, isDeleted } of partitionsOf(disk, folders)) {
+  for await (const { partition, topicFolder, folder, isDeleted } of partitionsOf(disk, folders)) {
     const losses = await recordedLosses(disk, folder);
-    const survey = (more: SurveyOptions) =>
-      currentLosses(disk, folder, { ...options, isUnserved: isDeleted, ...more }).catch(ignoreDiskError);
-    let current = await survey({});
-    // Only brokers know whether a topic compacts, so the files must contradict the record in either case.
-    const contradicts = current && (current.length > 0) !== (losses.length > 0);
-    if (contradicts) current = await survey({ compacts: true, readsAll: losses.length === 0 });
+    const known = { isUnserved: isDeleted, compacts: await compacts(topicFolder) };
+    const current = (await surveyFolder(disk, folder, { ...options, ...known }).catch(ignoreDiskError))?.losses;
     // Only the leader knows of its own read errors, and of lost objects.
     const isHidden = async ({ segment, mayPass }: Loss) =>
       mayPass || await exists(disk, `${folder}/${stubPathOf(segment)}`);

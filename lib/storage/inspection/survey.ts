@@ -52,12 +52,19 @@ export async function walPatchesIn(disk: ReadOnlyDisk, folder: string): Promise<
   return new Map(expected.slice(-1).map((last) => [logNameOf(last), patches]));
 }
 
-/** A leader that changes the folder meanwhile can feign a loss, so only one that is found twice counts. @throws {DiskError} */
-export async function currentLosses(disk: ReadOnlyDisk, folder: string, options: SurveyOptions = {}): Promise<Loss[]> {
+/** Returns a folder's losses, and the patches as {@link walPatchesIn} does. @throws {DiskError} */
+export async function surveyFolder(disk: ReadOnlyDisk, folder: string, options: SurveyOptions = {}) {
   const first = await survey(disk, folder, options);
-  if (first.length === 0) return [];
-  const second = await survey(disk, folder, { ...options, readsAll: false }, first.map(({ segment }) => segment));
-  return second.filter((loss) => first.some(({ segment, found }) => segment === loss.segment && found === loss.found));
+  if (first.losses.length === 0) return first;
+  // A leader that changes the folder meanwhile can feign a loss, so only one that is found twice counts.
+  const second = await survey(
+    disk,
+    folder,
+    { ...options, readsAll: false },
+    first.losses.map(({ segment }) => segment),
+  );
+  const wasFound = (loss: Loss) => first.losses.some((one) => one.segment === loss.segment && one.found === loss.found);
+  return { ...second, losses: second.losses.filter(wasFound) };
 }
 
 async function survey(disk: ReadOnlyDisk, folder: string, options: SurveyOptions, chosen?: readonly string[]) {
@@ -92,7 +99,8 @@ async function survey(disk: ReadOnlyDisk, folder: string, options: SurveyOptions
     segments.filter((one) => options.readsAll || due.has(basename(one.logPath))),
     (segment) => examine(read, segment, { earlier, storedExtent: undefined, readsRemote: false }),
   );
-  return findings.flatMap(({ loss }) => loss ?? []);
+  const patches = new Map(last.map((name) => [name, replay.patches]));
+  return { losses: findings.flatMap(({ loss }) => loss ?? []), patches };
 }
 
 /** Whether the write-ahead log is intact, and evidently fits the last file. Otherwise that file has to be read. */

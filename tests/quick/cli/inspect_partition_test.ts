@@ -79,3 +79,21 @@ for (
       assert.equal(code, 1);
     }));
 }
+
+Deno.test("Without checkpoints, a merged segment counts as missing only if the topic does not compact", async () => {
+  const names = [0, 2, 4].map((offset) => `${segmentStem(2, offset)}.log`);
+  const fill = async (folder: string) => {
+    await Deno.writeFile(`${folder}/${names[0]}`, new Uint8Array([...batch(0), ...batch(2)]));
+    await Deno.writeFile(`${folder}/${names[2]}`, batch(4));
+    const manifest = { epoch: 2, highWatermark: 6, logStartOffset: 0, segments: names };
+    await Deno.writeTextFile(`${folder}/manifest.json`, JSON.stringify(manifest));
+  };
+  await withPartition(fill, async (data) => {
+    const verify = () => run(["admin", "inspect-partition", "orders/3", "--data", data, "--verify"]);
+    assert.match((await verify()).out, /is missing/);
+    await Deno.writeTextFile(`${data}/orders/.config.json`, JSON.stringify({ cleanupPolicy: ["compact"] }));
+    const { code, out } = await verify();
+    assert.doesNotMatch(out, /is missing/);
+    assert.equal(code, 0);
+  });
+});

@@ -3,7 +3,7 @@
 import { findDamage } from "../../../../../lib/admin/repair.ts";
 import { difference, offsetsText, rangesFrom } from "../../../../../lib/base/offset_range.ts";
 import { ACCEPTED_LOSS_NAME } from "../../../../../lib/partition_state.ts";
-import { currentLosses, readExpectedLog } from "../../../../../lib/storage/inspection/survey.ts";
+import { readExpectedLog, surveyFolder } from "../../../../../lib/storage/inspection/survey.ts";
 import { recordedLosses, shownOffsets } from "../../../../../lib/storage/repair/loss_report.ts";
 import { Violation } from "./model.ts";
 import type { World } from "./world.ts";
@@ -17,7 +17,7 @@ export async function askCommands(world: World): Promise<() => Promise<void>> {
   const isComparable = !settings!["backup.url"] && world.activeFaults.length === 0 && world.epoch > 0;
   if (!isComparable || files.get(ACCEPTED_LOSS_NAME)) return () => Promise.resolve();
   const compacts = `${settings!["log.cleanup.policy"]}`.includes("compact");
-  const verified = await currentLosses(disk, FOLDER, { readsAll: true, compacts });
+  const { losses: verified } = await surveyFolder(disk, FOLDER, { readsAll: true, compacts });
   const { logStartOffset, givenUp } = await readExpectedLog(disk, FOLDER);
   const textOf = (loss) =>
     `${loss.segment} (${offsetsText(difference(rangesFrom(shownOffsets(loss), logStartOffset), givenUp))})`;
