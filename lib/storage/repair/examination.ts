@@ -74,6 +74,8 @@ export interface Finding extends Pick<FileCheck, "gaps" | "hasGivenUp" | "identi
   readonly fingerprint: FileCheck["fingerprint"] | undefined;
   /** Whether the copy has come back or is damaged, and no evidence says that its records are the former ones. */
   readonly isUnconfirmed: boolean;
+  /** Whether the fingerprint would confirm the copy, if its gaps were filled. */
+  readonly isProvable: boolean;
   readonly isMissing: boolean;
   /** Set if the .log file is to be set aside, and has been ignored. */
   readonly mismatch: string | null;
@@ -104,9 +106,9 @@ export async function examine(log: ReadLog, segment: Segment, options: Examinati
   const finding = await judged(local);
   const isSpare = segment.hasStub && finding.gaps.length > 0 && readError === undefined;
   const mismatch = finding.mismatch ?? (isSpare ? "is damaged" : null);
-  // Errors may come and go, so a repair could salvage batches from a file that nothing has recognized. Nor does what
-  // could be read of a file show that it is the wrong one.
-  const isIgnored = readError !== undefined && (finding.identity !== "passes" || mismatch !== null);
+  // Errors may come and go, so a repair could salvage batches that nobody was asked to confirm. Nor does what could be
+  // read of a file show that it is the wrong one.
+  const isIgnored = readError !== undefined && (finding.identity === "blank" || mismatch !== null);
   if (isIgnored) return await judged(mismatch === null ? { ...NO_FILE, isMissing: false } : await inStore());
   if (mismatch === null) return finding;
   const without = await judged(await inStore());
@@ -174,13 +176,13 @@ async function judge(
   const settled = [...givenUp, deleted];
   const proven = [{ firstOffset: 0, endOffset: known?.endOffset ?? 0 }, ...tail?.replay.offsets ?? []];
   const returned = difference(intersection(doubted, { firstOffset: baseOffset, endOffset }), [...gaps, ...settled]);
+  const isProvable = difference(returned, proven).length === 0;
   // The objects of a remote segment have checksums of their own.
-  const isUnconfirmed = !segment.isRemote &&
-    (difference(returned, proven).length > 0 || check.identity === "unrecognized");
+  const isUnconfirmed = !segment.isRemote && (!isProvable || check.identity === "unrecognized");
   // A file that cannot be read blocks consumers even if it has no records left, and only a person has it replaced.
   const offsets = difference(gaps, readError ? [deleted] : settled);
   const { isMissing = false } = content;
-  const finding = { ...check, segment, endOffset, copy, gaps, isUnconfirmed, isMissing, readError };
+  const finding = { ...check, segment, endOffset, copy, gaps, isUnconfirmed, isProvable, isMissing, readError };
   const [verdict] = decide(SEGMENT_TABLE, {
     lacksOffsets: offsets.length > 0,
     isUnconfirmed,
@@ -205,7 +207,7 @@ async function judge(
     doubted: readError
       ? intersection(doubted, { firstOffset: baseOffset, endOffset })
       : isUnconfirmed
-      ? [{ firstOffset: baseOffset, endOffset }]
+      ? union([...offsets, { firstOffset: baseOffset, endOffset: isProvable ? known!.endOffset : endOffset }])
       : offsets,
     found: `${isMissing ? "no file" : check.fingerprint} ${offsetsText(gaps)}`,
     intactBytes,

@@ -115,7 +115,11 @@ export async function rebuild(options: RebuildOptions, all: readonly Finding[]):
     const isAltered = await differsFromBackup(usable, finding);
     const later = await laterCopies(usable, finding);
     const isWanted = isAltered || later.length > 0 || needsBackup(usable, finding) || needsNoBackup(usable, finding);
-    if (isWanted) results.push(await rebuildSegment(usable, finding, isAltered, later));
+    if (!isWanted) continue;
+    const rebuilt = await rebuildSegment(usable, finding, isAltered ? "backup" : "volume", later);
+    const isWorthTrial = finding.isUnconfirmed && finding.isProvable && rebuilt.files.length === 0;
+    const tried = isWorthTrial ? await rebuildSegment(usable, finding, "trial", later) : rebuilt;
+    results.push(tried.files.length > 0 ? tried : rebuilt);
   }
   return [...results, ...undone].sort((a, b) => a.finding.segment.baseOffset - b.finding.segment.baseOffset);
 }
@@ -126,7 +130,7 @@ async function undoCompaction(options: RebuildOptions, first: Segment, findings:
   for (const segment of options.log.segments) {
     if (segment.baseOffset < first.baseOffset || !hasOtherVersion(options, segment)) continue;
     const finding = findings.find((one) => one.segment === segment) ?? await options.examine(segment);
-    group.push({ ...await rebuildSegment(options, finding, true), undoesCompaction: true });
+    group.push({ ...await rebuildSegment(options, finding, "backup"), undoesCompaction: true });
     if (group.at(-1)!.gaps[0]?.firstOffset < options.backup!.endOffset) return [];
   }
   return group.every(({ files }) => files.length > 0) ? group : group.map((one) => ({ ...one, files: [] }));
@@ -193,17 +197,19 @@ function acceptedOf({ accepted }: RebuildOptions, { loss, isUnconfirmed }: Findi
 }
 
 /**
- * @param prefersBackup whether the volume's batches must not fill gaps of the backup
+ * @param source `volume`: its batches fill the gaps of the backup, unless they are unconfirmed. `backup`: they must not.
+ *   `trial`: the backup fills the gaps of an unconfirmed file, and the result must match the fingerprint.
  * @param later what the incremental backups have of the segment
  */
 async function rebuildSegment(
   options: RebuildOptions,
   finding: Finding,
-  prefersBackup: boolean,
+  source: "volume" | "backup" | "trial",
   later: readonly SegmentCopy[] = [],
 ): Promise<Rebuilt> {
   const { log, log: { fence: { disk, folder } }, backup } = options;
-  const { segment, isUnconfirmed, readError } = finding;
+  const { segment, isUnconfirmed } = finding;
+  const prefersBackup = source === "backup";
   const stored = await Array.fromAsync(copiesOf(options, segment), (copy) => storedCopy(options, finding, copy));
   const accepted = acceptedOf(options, finding);
   const local = isUnconfirmed && !accepted
@@ -232,8 +238,8 @@ async function rebuildSegment(
         continue;
       }
     }
-    const copies = [...stored, ...later, ...local];
-    const bytes = Math.max(0, ...[...stored, ...local].map(({ bytes }) => bytes)) +
+    const copies = [...source === "trial" ? [finding.copy] : [], ...stored, ...later, ...local];
+    const bytes = Math.max(0, ...[...stored, finding.copy].map(({ bytes }) => bytes)) +
       later.reduce((sum, { bytes }) => sum + bytes, 0);
     const content = await options.temporaryFor(`${stemPath}.log`, bytes);
     const written = await salvage(
@@ -241,26 +247,19 @@ async function rebuildSegment(
       await disk.open(content, "create"),
     );
     gaps.push(...written.gaps);
-    const { fingerprint, mismatch } = await checkFile(
+    const { fingerprint, mismatch, identity } = await checkFile(
       { read: (position, into) => readAt(disk, content, position, into) },
       written.sizeBytes,
       known,
     );
     const dropsRecords = written.gaps.some((gap) => intersection(dispensable, gap).length > 0);
-    isOther ||= mismatch !== null && !dropsRecords;
+    isOther ||= source === "trial" ? isNewVersion || identity !== "passes" : mismatch !== null && !dropsRecords;
     Object.assign(fingerprint, { bytes: written.sizeBytes, isCompacted: segment.mayBeCompacted });
     files.push({ stemPath, content, fingerprint, aborted: index });
   }
-  const damaged = difference(gaps, dispensable);
-  const result = { finding, gaps, givenUp: [], undoesCompaction: false };
-  if (isOther) return { ...result, gaps: finding.gaps, files: [] };
-  if (damaged.length === 0) return { ...result, files, givenUp: gaps };
-  // Less damage is worth a new file, which the segment's fingerprint still recognizes. The backup can then go on.
-  const isBetter = difference(gaps, finding.gaps).length === 0 &&
-    difference(finding.loss?.offsets ?? [], gaps).length > 0;
-  const isPlain = files.length === 1 && !(prefersBackup || isUnconfirmed || accepted || readError) &&
-    segment.endOffset !== Infinity && difference(gaps, damaged).length === 0;
-  return { ...result, files: isBetter && isPlain ? [{ ...files[0], fingerprint: null }] : [] };
+  const result = { finding, gaps, givenUp: [], undoesCompaction: false, files: [] };
+  if (isOther) return { ...result, gaps: finding.gaps };
+  return difference(gaps, dispensable).length === 0 ? { ...result, files, givenUp: gaps } : result;
 }
 
 /** Returns a segment of the backup. Reading it downloads only the blocks that the volume lacks. */

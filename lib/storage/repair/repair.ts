@@ -117,7 +117,7 @@ function note({ damage }: RepairedLog, finding: Finding): void {
   const whole = [{ firstOffset: segment.baseOffset, endOffset }];
   const isRefused = finding.isUnconfirmed || finding.hasGivenUp;
   damage.remove("unreadable", whole);
-  damage.add(readError && !isRefused ? "unreadable" : "lost", isRefused ? whole : gaps);
+  damage.add(readError && finding.isProvable && !finding.hasGivenUp ? "unreadable" : "lost", isRefused ? whole : gaps);
   if (isRefused || gaps.length > 0 || finding.mismatch !== null || segment.endOffset === Infinity) return;
   segment.listed.bytes = 0;
   segment.fingerprint ??= finding.fingerprint ?? null;

@@ -30,8 +30,8 @@ export interface FileCheck {
   /** How the file contradicts the segment's fingerprint, to follow the file's name; null if it does not. */
   readonly mismatch: string | null;
   /**
-   * A damaged file is recognized by its first or last batch of data. Without both, it is `unrecognized` if it has other
-   * batches that the fingerprint covers, and else `blank`. Any file passes where no batch was recorded.
+   * A file passes if all of its batch headers add up to the fingerprint, or if nothing was recorded. Otherwise it is
+   * `unrecognized` if it has valid batches that the fingerprint covers, and else `blank`.
    */
   readonly identity: "passes" | "unrecognized" | "blank";
 }
@@ -52,15 +52,16 @@ export async function checkFile(file: ScanSource, sizeBytes: number, segment: Kn
   const knownEnd = known?.endOffset ?? 0;
   const seen = { firstOffset: Infinity, endOffset: -Infinity };
   let hasGivenUp = false;
+  const isGivenUp = (bytes: Uint8Array, start: number) =>
+    !isFiller(bytes, start) && givenUp.some((one) => contains(one, baseOffset(bytes, start)));
   const range = { ...wholeSegment(segment, sizeBytes), endOffset: Math.max(segment.endOffset, knownEnd) };
   const { gaps } = await checkRecords(file, range, (bytes, start, position) => {
     const offset = baseOffset(bytes, start);
-    const isRecord = !isFiller(bytes, start);
-    if (isRecord && givenUp.some((one) => contains(one, offset))) return void (hasGivenUp = true);
+    if (isGivenUp(bytes, start)) return void (hasGivenUp = true);
     if (offset < segment.endOffset) whole.add(bytes, start, position);
     if (offset >= knownEnd) return;
     covered.add(bytes, start, position);
-    if (!isRecord || isControl(bytes, start)) return;
+    if (isFiller(bytes, start) || isControl(bytes, start)) return;
     seen.firstOffset = Math.min(seen.firstOffset, offset);
     seen.endOffset = nextOffset(bytes, start);
   });
@@ -74,10 +75,14 @@ export async function checkFile(file: ScanSource, sizeBytes: number, segment: Kn
     (seen.firstOffset < lacked[0].firstOffset && covered.firstCrc !== known.firstCrc) ||
     (seen.endOffset > lacked.at(-1)!.endOffset && covered.lastCrc !== known.lastCrc);
   const sizes = sizeBytes === known.bytes ? "" : `, and ${sizeBytes} bytes instead of ${known.bytes}`;
-  const hasKnownEnd = covered.firstCrc !== 0 &&
-    (covered.firstCrc === known.firstCrc || covered.lastCrc === known.lastCrc);
-  const mismatch = isOther ? `has other records than before${sizes}` : null;
-  return { ...checked, mismatch, identity: hasKnownEnd ? "passes" : covered.sum === 0 ? "blank" : "unrecognized" };
+  const identity = covered.sum === 0 ? "blank" : "unrecognized";
+  if (isOther) return { ...checked, mismatch: `has other records than before${sizes}`, identity };
+  // Damage to a batch's records leaves the CRC in its header as it was.
+  const stated = new Fingerprint(segment.baseOffset);
+  await scanBatches(file, { ...range, endOffset: knownEnd, verify: "headers" }, (bytes, start, position) => {
+    if (!isGivenUp(bytes, start)) stated.add(bytes, start, position);
+  });
+  return { ...checked, mismatch: null, identity: stated.sum === known.sum ? "passes" : identity };
 }
 
 /**

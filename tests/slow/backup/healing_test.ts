@@ -95,6 +95,17 @@ backupTest("Damage in the active segment does not reach the backup", eagerGc, as
   assert.deepEqual(await valuesOf(await restored(), "t"), [..."abcde"]);
 });
 
+backupTest("A file that cannot be recognized needs no person if the backup fills its gap", eagerGc, async (setup) => {
+  const { wire, restored } = setup;
+  await backedUp(wire, "abc", {});
+  await write(wire, "t", "de");
+  Deno.writeFileSync(segmentsOf(wire)[0], Deno.readFileSync(segmentsOf(wire)[0]).fill(0, 160, 250));
+  await admin("backup run", wire);
+  await untilHealed(wire, 1);
+  assert.deepEqual(await valuesOf(wire, "t"), [..."abcde"]);
+  assert.deepEqual(await valuesOf(await restored(), "t"), [..."abcde"]);
+});
+
 backupTest("backup run heals a removed active segment, and offsets continue without a gap", {}, async ({ wire }) => {
   await backedUp(wire, "abc", {});
   Deno.removeSync(segmentsOf(wire)[0]);

@@ -35,6 +35,7 @@ import {
   storageTest,
 } from "../support.ts";
 
+const CRC_POSITION = 17;
 const healing = { onSuspect() {} };
 const transactional = (count: number) =>
   batchOf(count, { producerId: 7, producerEpoch: 0, baseSequence: 0, isTransactional: true });
@@ -358,20 +359,34 @@ storageTest(
 );
 
 storageTest(
-  "The middle of a segment that is damaged at both ends is served once a person confirms it",
+  "A segment with a damaged batch header is served once a person confirms it, although its ends are right",
+  async (bench) => {
+    await (await write(await bench.takeOver(1), ["a", "b", "c"].map(keyed), [batchOf(1)])).relinquish();
+    damage(bench.path(logFileName(1, 0)), keyed("a").length + CRC_POSITION);
+    const log = await bench.takeOver(2, {}, healing);
+    assert.notEqual(await errorAt(log, 0), ErrorCode.NONE);
+    await healWithoutBackup(log);
+    const [{ offsets, isUnconfirmed }] = await recordedLosses(bench.disk, bench.folder);
+    assert.deepEqual([offsets, isUnconfirmed], [[offsetRange(1, 2)], true]);
+    assert.equal(await errorAt(log, 0), ErrorCode.CORRUPT_MESSAGE);
+    await giveUp(bench, log);
+    const next = await bench.takeOver(3);
+    assert.deepEqual(await offsetsOf(next), [0, 2, 3]);
+    await next.relinquish();
+  },
+);
+
+storageTest(
+  "The headers of a segment show whose file it is, however many of its records are damaged",
   async (bench) => {
     await (await write(await bench.takeOver(1), ["a", "b", "c"].map(keyed), [batchOf(1)])).relinquish();
     for (const batches of [1, 3]) damage(bench.path(logFileName(1, 0)), batches * keyed("a").length - 1);
     const log = await bench.takeOver(2, {}, healing);
-    assert.notEqual(await errorAt(log, 1), ErrorCode.NONE);
     await healWithoutBackup(log);
     const [{ offsets, isUnconfirmed }] = await recordedLosses(bench.disk, bench.folder);
-    assert.deepEqual([offsets, isUnconfirmed], [[offsetRange(0, 1), offsetRange(2, 3)], true]);
-    assert.equal(await errorAt(log, 1), ErrorCode.CORRUPT_MESSAGE);
-    await giveUp(bench, log);
-    const next = await bench.takeOver(3);
-    assert.deepEqual(await offsetsOf(next), [1, 3]);
-    await next.relinquish();
+    assert.deepEqual([offsets, isUnconfirmed], [[offsetRange(0, 1), offsetRange(2, 3)], false]);
+    assert.equal(await errorAt(log, 1), ErrorCode.NONE);
+    await log.relinquish();
   },
 );
 
@@ -385,7 +400,8 @@ storageTest("Retention spares a damaged segment that has lost its youngest recor
   await healWithoutBackup(log);
   truncateSync(path, 2 * batchOf(1).length);
   await log.enforceRetention();
-  assert.deepEqual([log.logStartOffset, log.lostOffsets], [0, [offsetRange(0, 1), offsetRange(2, 3)]]);
+  await healWithoutBackup(log);
+  assert.deepEqual([log.logStartOffset, log.lostOffsets], [0, [offsetRange(0, 3)]]);
   await log.relinquish();
 });
 

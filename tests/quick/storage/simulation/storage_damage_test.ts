@@ -7,7 +7,7 @@ import { baseOffset, checkBatch, Compression, nextOffset } from "../../../../lib
 import { buildBatch } from "../../../../lib/protocol/records/record.ts";
 import { defaultLogConfig, type LogConfig } from "../../../../lib/storage/log/log_config.ts";
 import { PartitionLog } from "../../../../lib/storage/partition_log.ts";
-import { LossError } from "../../../../lib/storage/repair/loss_report.ts";
+import { LossError, recordedLosses } from "../../../../lib/storage/repair/loss_report.ts";
 import { type HealingOptions, WITHOUT_BACKUP } from "../../../../lib/storage/repair/repair.ts";
 import { replaceFile } from "../../../../lib/volume/disk/atomic_replace.ts";
 import { batchesOf, fetchedRecords } from "../../../support/brokers/wire_broker.ts";
@@ -17,7 +17,7 @@ import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
 import { takeOverFolder } from "../../../support/take_over.ts";
 import { noSession } from "../../../support/volumes/no_session.ts";
-import { acceptRecordedLosses, consume, numbers, offsetRange, produce } from "../support.ts";
+import { acceptRecordedLosses, consume, healWithoutBackup, numbers, offsetRange, produce } from "../support.ts";
 
 const FOLDER = "/data";
 const RETENTION_MS = 20_000;
@@ -45,7 +45,7 @@ class DamagedLog {
     };
   }
 
-  takeOver(changes: Partial<LogConfig> = {}, healing?: HealingOptions): Promise<PartitionLog> {
+  takeOver(changes: Partial<LogConfig> = {}, healing?: HealingOptions, onSuspect?: () => void): Promise<PartitionLog> {
     if (this.random.chance(0.8)) this.#epoch++;
     return takeOverFolder(this.disk, FOLDER, {
       barrier: noSession,
@@ -53,6 +53,7 @@ class DamagedLog {
       config: { ...this.#config, ...changes },
       clock: this.clock,
       healing,
+      onSuspect,
     });
   }
 
@@ -142,14 +143,26 @@ function seeded(name: string, run: (world: DamagedLog) => Promise<void>): void {
 async function flipCostsOneBatch(world: DamagedLog, killed: number, amongBytes: number): Promise<void> {
   await world.fill({ killed });
   const { first, end } = await world.flip(amongBytes);
-  let log = await world.takeOver().catch((error) => error instanceof LossError ? error : Promise.reject(error));
+  let log = await world.takeOver({}, undefined, () => {}).catch((error) =>
+    error instanceof LossError ? error : Promise.reject(error)
+  );
+  if (!(log instanceof LossError)) {
+    await healWithoutBackup(log);
+    const [loss] = await recordedLosses(world.disk, FOLDER);
+    if (!loss?.isUnconfirmed) {
+      assert.deepEqual((await world.unreadable(log)).filter((offset) => offset < first || offset >= end), []);
+    } else {
+      await log.relinquish();
+      log = new LossError(FOLDER, [loss]);
+    }
+  }
   if (log instanceof LossError) {
     assert.deepEqual(log.losses.flatMap(({ offsets }) => offsets), [offsetRange(first, end)]);
     await acceptRecordedLosses(world.disk, FOLDER);
     log = await world.takeOver({}, WITHOUT_BACKUP);
     const kept = numbers(0, world.model.length).filter((offset) => offset < first || offset >= end);
     assert.deepEqual(await consume(log), kept.map((offset) => ({ offset, value: String(offset) })));
-  } else assert.deepEqual((await world.unreadable(log)).filter((offset) => offset < first || offset >= end), []);
+  }
   assert.equal(log.logEndOffset, world.model.length);
   await log.relinquish();
 }

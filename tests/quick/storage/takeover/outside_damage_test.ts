@@ -3,13 +3,14 @@
 import assert from "node:assert/strict";
 import { logFileName } from "../../../../lib/partition_state.ts";
 import { HEADER_BYTES } from "../../../../lib/protocol/records/batch.ts";
-import { LossError } from "../../../../lib/storage/repair/loss_report.ts";
+import { LossError, recordedLosses } from "../../../../lib/storage/repair/loss_report.ts";
 import {
   batchOf,
   type Bench,
   damage,
   endMarker,
   failing,
+  healWithoutBackup,
   lossErrorOf,
   numbers,
   offlineFor,
@@ -150,11 +151,16 @@ storageTest("No flipped bit in a header before the checkpoint hides an abort tha
     await produce(log, endMarker(7, "abort"));
     await log.abandon();
     damage(bench.path(logFileName(1, 0)), position);
-    const next = await bench.takeOver(2).catch((error) => {
+    let next = await bench.takeOver(2, {}, { onSuspect() {} }).catch((error) => {
       assert.ok(error instanceof LossError, error);
       assert.deepEqual(error.losses.flatMap(({ offsets }) => offsets), [offsetRange(0, 2)], `byte ${position}`);
       return bench.takeOverAccepting(2);
     });
+    await healWithoutBackup(next);
+    if ((await recordedLosses(bench.disk, bench.folder)).some(({ isUnconfirmed }) => isUnconfirmed)) {
+      await next.relinquish();
+      next = await bench.takeOverAccepting(3);
+    }
     const { abortedTransactions, release } = await read(next, { offset: 4, limit: "lastStableOffset" });
     release();
     assert.deepEqual(abortedTransactions, [{ producerId: 7, firstOffset: 4 }], `byte ${position}`);

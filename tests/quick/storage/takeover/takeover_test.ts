@@ -15,6 +15,7 @@ import {
   consume,
   damage,
   failing,
+  healWithoutBackup,
   numbers,
   offlineFor,
   offsetRange,
@@ -304,9 +305,9 @@ storageTest(
     await log.roll();
     await log.relinquish();
     const path = bench.path(segmentName(1, 0));
-    // The magic byte: a reader of headers meets it too.
-    damage(path, positionOf(path, 6) + 16);
-    const again = await bench.takeOver(2);
+    damage(path, positionOf(path, 7) - 1);
+    const again = await bench.takeOver(2, {}, { onSuspect() {} });
+    await healWithoutBackup(again);
     assert.equal(again.logEndOffset, 10);
     await produce(again, batchOf(1));
     const outcome = await again.read({ offset: 6, maxBytes: 1000, minOneBatch: true, limit: "highWatermark" });
