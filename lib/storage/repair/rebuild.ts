@@ -208,7 +208,7 @@ async function rebuildSegment(
   later: readonly SegmentCopy[] = [],
 ): Promise<Rebuilt> {
   const { log, log: { fence: { disk, folder } }, backup } = options;
-  const { segment, isUnconfirmed } = finding;
+  const { segment, isUnconfirmed, readError } = finding;
   const prefersBackup = source === "backup";
   const stored = await Array.fromAsync(copiesOf(options, segment), (copy) => storedCopy(options, finding, copy));
   const accepted = acceptedOf(options, finding);
@@ -223,7 +223,11 @@ async function rebuildSegment(
   const names = [first, ...stored.filter(({ baseOffset }) => baseOffset > segment.baseOffset)];
   const files: NewFile[] = [];
   const gaps: OffsetRange[] = [];
+  const isPlain = source === "volume" && names.length === 1 && segment.endOffset !== Infinity &&
+    !(isUnconfirmed || accepted || readError || finding.hasGivenUp);
+  const damaged = isPlain && (segment.fingerprint?.endOffset ?? 0) >= segment.endOffset ? finding.copy : undefined;
   let isOther = false;
+  let isRecognized = true;
   for (const [at, { epoch, baseOffset }] of names.entries()) {
     const part = { baseOffset, endOffset: names[at + 1]?.baseOffset ?? finding.endOffset };
     const stemPath = `${folder}/${segmentStem(epoch, baseOffset)}`;
@@ -243,7 +247,7 @@ async function rebuildSegment(
       later.reduce((sum, { bytes }) => sum + bytes, 0);
     const content = await options.temporaryFor(`${stemPath}.log`, bytes);
     const written = await salvage(
-      { segment: part, copies, aborted: aborted ?? [], givenUp: segment.givenUp, dispensable },
+      { segment: part, copies, aborted: aborted ?? [], givenUp: segment.givenUp, dispensable, damaged },
       await disk.open(content, "create"),
     );
     gaps.push(...written.gaps);
@@ -253,13 +257,19 @@ async function rebuildSegment(
       known,
     );
     const dropsRecords = written.gaps.some((gap) => intersection(dispensable, gap).length > 0);
-    isOther ||= source === "trial" ? isNewVersion || identity !== "passes" : mismatch !== null && !dropsRecords;
+    isRecognized &&= identity === "passes" && !isNewVersion;
+    isOther ||= source === "trial" ? !isRecognized : mismatch !== null && !dropsRecords;
     Object.assign(fingerprint, { bytes: written.sizeBytes, isCompacted: segment.mayBeCompacted });
     files.push({ stemPath, content, fingerprint, aborted: index });
   }
   const result = { finding, gaps, givenUp: [], undoesCompaction: false, files: [] };
   if (isOther) return { ...result, gaps: finding.gaps };
-  return difference(gaps, dispensable).length === 0 ? { ...result, files, givenUp: gaps } : result;
+  if (difference(gaps, dispensable).length === 0) return { ...result, files, givenUp: gaps };
+  // Less damage is worth a new file, if the segment's fingerprint still recognizes that. The backup can then go on.
+  const isBetter = difference(gaps, finding.gaps).length === 0 &&
+    difference(finding.loss?.offsets ?? [], gaps).length > 0 &&
+    !dispensable.some((range) => intersection(gaps, range).length > 0);
+  return isBetter && isPlain && isRecognized ? { ...result, files: [{ ...files[0], fingerprint: null }] } : result;
 }
 
 /** Returns a segment of the backup. Reading it downloads only the blocks that the volume lacks. */

@@ -13,7 +13,7 @@ import { concatenate } from "../../protocol/records/concatenate.ts";
 import { buildEndTransactionMarker } from "../../protocol/records/control.ts";
 import type { FileHandle } from "../../volume/disk/disk.ts";
 import type { AbortedTransaction } from "../segment/aborted_transactions.ts";
-import type { ScanSource } from "../segment/batch_scan.ts";
+import { scanBatches, type ScanSource } from "../segment/batch_scan.ts";
 import { isFiller } from "../segment/fingerprint.ts";
 import { checkRecords, closingBatch, wholeSegment } from "../segment/record_check.ts";
 
@@ -39,6 +39,8 @@ export interface SalvageOptions {
   readonly givenUp?: readonly OffsetRange[] | undefined;
   /** The offsets that may be given up; by default all. Any other gap stays in the new file as damage. */
   readonly dispensable?: readonly OffsetRange[];
+  /** A copy whose batch headers are all intact. Damage is kept as it is there, so that the new file is recognized too. */
+  readonly damaged?: SegmentCopy | undefined;
 }
 
 /**
@@ -48,7 +50,7 @@ export interface SalvageOptions {
  * @throws {DiskError}
  */
 export async function salvage(options: SalvageOptions, file: FileHandle) {
-  const { segment, aborted, givenUp = [], dispensable = [rangeOf(segment)] } = options;
+  const { segment, aborted, damaged, givenUp = [], dispensable = [rangeOf(segment)] } = options;
   const gaps: OffsetRange[] = [];
   const unwritten: Uint8Array[] = [];
   let writtenBytes = 0;
@@ -77,6 +79,20 @@ export async function salvage(options: SalvageOptions, file: FileHandle) {
     }
     return true;
   };
+  let unread = damaged && wholeSegment(damaged, damaged.bytes);
+  const keepDamageTo = async (endOffset: number): Promise<void> => {
+    // Without a record, zeros are what makes a scan see damage, and not a gap that compaction has left.
+    if (!damaged || !unread) return append(new Uint8Array(HEADER_BYTES));
+    const end = await scanBatches(damaged.file, { ...unread, verify: "headers" }, async (header, at, position) => {
+      if (baseOffset(header, at) >= endOffset) return true;
+      if (baseOffset(header, at) < offset) return;
+      const bytes = new Uint8Array(sizeInBytes(header, at));
+      await damaged.file.read(position, bytes);
+      append(bytes);
+      if (sizeBytes - writtenBytes >= WRITE_BYTES) await flush();
+    });
+    unread = { ...unread, position: end.position, minOffset: end.nextOffset };
+  };
   const copyRange = async (range: OffsetRange, [copy, ...others]: readonly SegmentCopy[]): Promise<void> => {
     if (copy === undefined) return void gaps.push(range);
     const [own] = intersection([range], { ...copy, firstOffset: Math.max(copy.baseOffset, copy.firstOffset ?? 0) });
@@ -92,8 +108,7 @@ export async function salvage(options: SalvageOptions, file: FileHandle) {
       if (first < own.firstOffset) return onGap({ firstOffset: first, endOffset: nextOffset(bytes, at) });
       if (lacked.length > 0) await copyLacked();
       if (!isFiller(bytes, at) && givenUp.some((one) => contains(one, first))) return;
-      // Without a record, zeros are what makes a scan see damage, and not a gap that compaction has left.
-      if (first > offset && !skipTo(first)) append(new Uint8Array(HEADER_BYTES));
+      if (first > offset && !skipTo(first)) await keepDamageTo(first);
       append(bytes.slice(at, at + sizeInBytes(bytes, at)));
       offset = nextOffset(bytes, at);
       if (sizeBytes - writtenBytes >= WRITE_BYTES) await flush();
@@ -103,9 +118,8 @@ export async function salvage(options: SalvageOptions, file: FileHandle) {
   };
   try {
     if (segment.baseOffset < segment.endOffset) await copyRange(rangeOf(segment), options.copies);
-    if (skipTo(segment.endOffset) && offset < segment.endOffset) {
-      append(closingBatch(segment.baseOffset, segment.endOffset));
-    }
+    if (!skipTo(segment.endOffset)) await keepDamageTo(segment.endOffset);
+    else if (offset < segment.endOffset) append(closingBatch(segment.baseOffset, segment.endOffset));
     await flush();
     await file.sync();
   } finally {

@@ -192,10 +192,10 @@ lossTest("Tiering does not remove a file that was put back in favor of the backu
   const path = broker.segments()[1];
   const copy = broker.copy(path);
   await broker.restart("terminate", () => truncateSync(path, BATCH_BYTES));
-  await broker.serves("abc", refused);
+  await broker.serves("ab", refused);
   await incompleteBackup(broker.process);
-  await broker.reports(/t\/0 lacks offset 3/);
-  const isNoticed = async () => !/lacks offset 3: put/.test((await tryAdmin("health", broker.process)).out);
+  await broker.reports(/t\/0 lacks offsets 2 to 3/);
+  const isNoticed = async () => !/lacks offsets 2 to 3: put/.test((await tryAdmin("health", broker.process)).out);
   // The segment is due before the leader has looked at the file.
   putBack(copy, path);
   await broker.says("configs alter --topic t --set remote.log.copy.disable=false");

@@ -115,11 +115,11 @@ clusterTest("Health reports a damaged batch that a consumer has met, also after 
     () => onWire(second, async (wire) => (await wire.fetch("t", 0)).errorCode === ErrorCode.CORRUPT_MESSAGE),
     "the error",
   );
-  await untilReported(second, /t\/0 lacks offset 0/);
+  await untilReported(second, /t\/0 lacks offsets 0 to 1/);
   await first.restart();
   await second.terminate();
-  await untilReported(first, /t\/0 lacks offset 0/);
-  await adminText("delete-records --topic t:0 --before-offset 1 --yes", first);
+  await untilReported(first, /t\/0 lacks offsets 0 to 1/);
+  await adminText("delete-records --topic t:0 --before-offset 2 --yes", first);
   await until(async () => !/t\/0 lacks/.test((await tryAdmin("health", first)).out.split("\n\n")[0]), "health");
 });
 

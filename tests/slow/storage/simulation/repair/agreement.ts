@@ -4,7 +4,7 @@ import { findDamage } from "../../../../../lib/admin/repair.ts";
 import { difference, offsetsText, rangesFrom } from "../../../../../lib/base/offset_range.ts";
 import { ACCEPTED_LOSS_NAME } from "../../../../../lib/partition_state.ts";
 import { readExpectedLog, surveyFolder } from "../../../../../lib/storage/inspection/survey.ts";
-import { recordedLosses, shownOffsets } from "../../../../../lib/storage/repair/loss_report.ts";
+import { type Loss, recordedLosses, shownOffsets } from "../../../../../lib/storage/repair/loss_report.ts";
 import { Violation } from "./model.ts";
 import type { World } from "./world.ts";
 
@@ -19,7 +19,7 @@ export async function askCommands(world: World): Promise<() => Promise<void>> {
   const compacts = `${settings!["log.cleanup.policy"]}`.includes("compact");
   const { losses: verified } = await surveyFolder(disk, FOLDER, { readsAll: true, compacts });
   const { logStartOffset, givenUp } = await readExpectedLog(disk, FOLDER);
-  const textOf = (loss) =>
+  const textOf = (loss: Loss) =>
     `${loss.segment} (${offsetsText(difference(rangesFrom(shownOffsets(loss), logStartOffset), givenUp))})`;
   // Only a read finds other damage.
   const isEvident = verified.some(({ segment }) => !files.get(segment));
