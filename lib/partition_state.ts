@@ -37,6 +37,9 @@ export const CLEANER_CHECKPOINT_NAME = "cleaner-checkpoint.json";
 export const LOSS_NAME = "loss.json";
 export const ACCEPTED_LOSS_NAME = "loss-accepted.json";
 
+/** See `storage/side_files/erased_records.ts`. */
+export const ERASED_NAME = "erased.json";
+
 /** An empty file that distinguishes a log whose segments are lost from a log that never had any. */
 export const BEGUN_NAME = ".begun";
 /** Keeps the folder of an unused partition from being empty, which git and some archivers would drop. Means nothing. */
@@ -46,7 +49,14 @@ export const KEEP_NAME = ".keep";
 export const SHARE_PREFIX = "share-";
 
 /** Names of the small state files beside the segments. */
-export const SIDE_FILES = [MANIFEST_NAME, SNAPSHOT_NAME, CHECKPOINT_NAME, CLEANER_CHECKPOINT_NAME] as const;
+export const SIDE_FILES = [
+  MANIFEST_NAME,
+  SNAPSHOT_NAME,
+  CHECKPOINT_NAME,
+  CLEANER_CHECKPOINT_NAME,
+  ERASED_NAME,
+  `${ERASED_NAME}.copy`,
+] as const;
 
 /** A segment's identity. */
 export interface SegmentName {
@@ -228,7 +238,7 @@ export function partitionStateOf(files: Iterable<NamedFile>): PartitionState {
       segment.files.set(parsed.suffix, file);
     } else if ((SIDE_FILES as readonly string[]).includes(file.name) || file.name.startsWith(SHARE_PREFIX)) {
       kept.sideFiles.push(file);
-    } else if (isCutAside(file.name)) kept.cutAside.push(file);
+    } else if (segmentOfCutAside(file.name)) kept.cutAside.push(file);
     else if (parseWalPointer(file.name)) walPointers.push(parseWalPointer(file.name)!);
     else if (parseLegacyLoss(file.name)) legacyLosses.push(parseLegacyLoss(file.name)!);
     else if (isTemporaryName(file.name)) kept.temporaries.push(file);
@@ -297,9 +307,9 @@ function describe(segment: SegmentFiles, live: boolean, next: SegmentName | unde
   };
 }
 
-function isCutAside(name: string): boolean {
-  const match = /^(.+)\.cut-(0|[1-9][0-9]*)$/.exec(name);
-  return match !== null && parseSegmentFileName(match[1]) !== null;
+/** The inverse of {@link cutAsideName}. Returns null for any other name. */
+export function segmentOfCutAside(name: string): SegmentName | null {
+  return parseSegmentFileName(/^(.+)\.cut-(0|[1-9][0-9]*)$/.exec(name)?.[1] ?? "");
 }
 
 function byName(a: NamedFile, b: NamedFile): number {

@@ -125,7 +125,8 @@ export class BaseBackups {
     { checksObjects, acceptsLosses }: BackupParams,
     progress: SharedProgress,
   ): Promise<void> {
-    const { snapshots } = this.options;
+    const { snapshots, stores, dataFolders } = this.options;
+    await stores.uploadErasures(url, dataFolders[0]);
     const backUpAndHeal = async (first: Round) => {
       let suspects = await this.#backUpOnce(held, url, first, progress);
       for (let round = 0; round < HEALING_ROUNDS && suspects.length > 0; round++) {

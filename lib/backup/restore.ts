@@ -17,8 +17,10 @@ import { clusterIdOf } from "../cluster/membership/cluster_id.ts";
 import { brokersFolder } from "../cluster/membership/membership.ts";
 import { backedUpOffsetsFile } from "../cluster/topics/backed_up_offsets.ts";
 import type { TopicDefinition } from "../cluster/topics/deleted_topics.ts";
+import { eraseFromCopy, Erasures } from "../cluster/topics/erasures.ts";
 import { makeTopicFolder, tombstoneOf, writeTopicFiles } from "../cluster/topics/topic_files.ts";
 import { overridesToJson, type TopicOverrides } from "../config/topic_config.ts";
+import { partitionKey } from "../partition_state.ts";
 import { RemoteReader } from "../storage/remote/remote_reader.ts";
 import { folderOf, temporaryPath } from "../volume/disk/atomic_replace.ts";
 import { type Disk, ignoreDiskError } from "../volume/disk/disk.ts";
@@ -108,11 +110,14 @@ export async function restoreCluster(options: RestoreOptions): Promise<RestoreRe
   if (lacks.gaps.length > 0) await moveOffsetsBack(options, (topic, index) => source.endOfOlder(topic, index));
   await mapLimited(topics, PARTITIONS_AT_ONCE, (topic) => makeTopicFolder(disk, dataFolder, topic));
   const partitions = partitionsOf(topics);
+  const erasures = new Erasures(disk, dataFolder);
+  const erased = Map.groupBy(await erasures.read(await erasures.names()), partitionKey);
   progress.expect(partitions.length);
   await mapLimited(partitions, PARTITIONS_AT_ONCE, async ({ topic, index }) => {
     const folder = `${dataFolder}/${topic.name}/${index}`;
     await disk.makeFolder(folder, { parents: false });
     await source.writePartition(topic, index, folder, detachment);
+    await eraseFromCopy(disk, folder, erased.get(partitionKey({ topic: topic.name, partition: index })));
     progress.advance(1);
   });
   await source.tidy();

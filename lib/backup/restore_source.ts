@@ -49,6 +49,7 @@ export class RestoreSource {
     const skipped = lacks.lostJournals.map((path) => path.slice(CLUSTER_FOLDER.length));
     await disk.makeFolder(clusterFolderOf(root));
     await stores.downloadClusterFiles(backup, clusterFolderOf(root), skipped);
+    await stores.downloadErasures(backup.url, root);
     if (incrementCountOf(this.point) === 0) return;
     const tailsFolder = this.#tailsFolder = `${root}/${TAILS_FOLDER}`;
     await disk.makeFolder(tailsFolder);

@@ -5,6 +5,7 @@ import { mapLimited } from "../base/async/map_limited.ts";
 import type { Clock, Random } from "../base/clock.ts";
 import { collectGarbageIfGrown, limitGarbage } from "../base/observability/garbage.ts";
 import type { TopicDefinition } from "../cluster/topics/deleted_topics.ts";
+import { Erasures } from "../cluster/topics/erasures.ts";
 import type { BufferSizes } from "../config/memory_plan.ts";
 import { concatenate } from "../protocol/records/concatenate.ts";
 import type { LogImage } from "../storage/image/log_image.ts";
@@ -33,6 +34,7 @@ import {
 } from "./increments/increment.ts";
 import { Replay, type Replayed, type ReplayOrder } from "./increments/replay.ts";
 import { downloadLog, downloadTree, type LogSelection } from "./repository/download.ts";
+import { downloadErasures, uploadErasures } from "./repository/erasures.ts";
 import { Inventory } from "./repository/inventory.ts";
 import { type Coverage, readCoverage, readLog, readTopics, type StoredLog } from "./repository/layout.ts";
 import { Mirror } from "./repository/mirror.ts";
@@ -172,6 +174,17 @@ export class StoreWork {
     const repository = await this.#open(url);
     await repository.store.put(key, compactJson(backup));
     await repository.backup(key);
+  }
+
+  /** See {@link uploadErasures}. */
+  async uploadErasures(url: string, dataFolder: string): Promise<void> {
+    await uploadErasures(await this.#store(url), new Erasures(this.machine.disk, dataFolder));
+  }
+
+  /** Durably writes the erasures of a repository into a data folder. */
+  async downloadErasures(url: string, dataFolder: string): Promise<void> {
+    const erasures = await downloadErasures(await this.#openForWalk(url, this.recovery?.mirror));
+    await new Erasures(this.machine.disk, dataFolder).add(erasures);
   }
 
   /** Durably writes an empty object. */

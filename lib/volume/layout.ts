@@ -94,6 +94,8 @@ const CLUSTER_ENTRIES = {
   "controller.lease": { backup: "none" },
   "controllers": { backup: "none" },
   "drains": { backup: "none" },
+  // A restore needs the erasures that came after its backup, so a repository keeps them apart from its backups.
+  "erasures": { backup: "none" },
   "folders.json": { backup: "none" },
   // A name prefix: the file `format-3` announces format version 3.
   "format-": { backup: "none" },

@@ -114,6 +114,8 @@ const heartbeatSchema = z.object({
   backupId: z.string(),
   increment: z.int(),
   currentMs: z.number(),
+  /** Changes when records have been erased, so that a standby need not list `erasures/` in each round. */
+  erasedMs: z.number().optional(),
 });
 
 /** The schemas of the objects in `promotions/`, by the suffix of their key. */

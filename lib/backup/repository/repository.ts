@@ -4,6 +4,7 @@
  *     backups/<id>.json    a backup: its time and its root tree; written last
  *     increments/…         what has changed since, see `../increments/increment.ts`
  *     promotions/…         which site owns the repository, see `promotions.ts`
+ *     erasures/…           the records that no restore may serve, see `erasures.ts`
  *     pins/<name>.json     a copy of a backup's file, which keeps its objects for another cluster; see `../pins.ts`
  *     pins/<name>.all      the same for all objects
  *     claims/<n>-<uuid>    empty; shows which data folder may delete, see `ownership.ts`

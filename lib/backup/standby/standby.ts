@@ -15,6 +15,7 @@ import { type Fence, FencedError } from "../../volume/fence.ts";
 import type { Assessment, RecoveryPoint } from "../assessment.ts";
 import { Chain } from "../increments/chain.ts";
 import { type Increment, INCREMENTS, numberOfIncrement } from "../increments/increment.ts";
+import { mirrorErasures } from "../repository/erasures.ts";
 import { Mirror } from "../repository/mirror.ts";
 import { SharedProgress } from "../repository/progress.ts";
 import { type Heartbeat, ownerState, promotionKey, PROMOTIONS } from "../repository/promotions.ts";
@@ -132,6 +133,7 @@ export class Standby {
     const heartbeat = await repository.switchObject(timeline, "heartbeat");
     if (heartbeat?.movedTo || (heartbeat?.backupId ?? "") > chain.backup.id) return false;
     if (await repository.switchObject(attempt, "done")) return false;
+    if (heartbeat?.erasedMs !== this.#heartbeat?.erasedMs) await mirrorErasures(repository, this.mirror.objects);
     const lastNumber = () => position.last?.number ?? chain.after;
     try {
       for (;;) {
@@ -191,6 +193,7 @@ export class Standby {
     const update = backup.id === this.#mirroredId
       ? undefined
       : new MirrorUpdate({ fence, repository, mirror, progress, known: this.#known });
+    await mirrorErasures(repository, objects);
     const failed = await update?.run(backup) ?? [];
     await this.#copyIncrements(position, point.increment).catch((error) => {
       if (!isLost(error)) throw error;

@@ -2,7 +2,7 @@
 
 import type { Assessment, AssessmentQuery } from "../../backup/assessment.ts";
 import { BackupLeader } from "../../backup/backup_leader.ts";
-import { repositoryUrl } from "../../backup/backup_state.ts";
+import { backupStateFile, repositoryUrl } from "../../backup/backup_state.ts";
 import type { BackupParams } from "../../backup/base_backups.ts";
 import { PIN_RENEWAL_MS } from "../../backup/pins.ts";
 import { SharedProgress } from "../../backup/repository/progress.ts";
@@ -31,7 +31,7 @@ import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { FolderTopicStore } from "../../cluster/topics/topic_store.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import type { InterBrokerConnections } from "../../network/client/broker_connections.ts";
-import { ignoreLost } from "../../storage/remote/object_store.ts";
+import { ignoreLost, StoreError } from "../../storage/remote/object_store.ts";
 import type { Platform } from "../../volume/platform.ts";
 import type { Cluster } from "../partitions/leadership/cluster_view.ts";
 import type { Partition } from "../partitions/partition.ts";
@@ -117,6 +117,7 @@ export class Backups {
   /** Whether the state was read since this broker became the controller. */
   #isLoaded = false;
   #isStopped = false;
+  #erasedMs: number | undefined;
 
   constructor(private readonly options: BackupsOptions) {
     const { disk, clock, random, logger, config, nodeId, clusterId, dataFolder, folders, session, cluster } = options;
@@ -261,6 +262,19 @@ export class Backups {
     });
   }
 
+  /** Resolves when the repository has all erasures. Any broker may call this. */
+  async storeErasures(): Promise<void> {
+    const { disk, clock, config, dataFolder, stores } = this.options;
+    // Without a state, there is no repository yet. The first backup then uploads them.
+    const state = await backupStateFile(disk, dataFolder).readOrThrow();
+    const url = state && state.replacedTimeline === undefined && repositoryUrl(config, state);
+    if (!url) return;
+    if (url === state.url && await stores.isAway(url)) throw new StoreError("unavailable", url);
+    await stores.uploadErasures(url, dataFolder);
+    this.#erasedMs = clock.wallMs();
+    await this.#writeHeartbeat();
+  }
+
   /** Starts the work that is due. */
   tick(): void {
     const nowMs = this.options.clock.monotonicMs();
@@ -328,7 +342,13 @@ export class Backups {
       this.#nextHeartbeatMs = clock.monotonicMs() + (isStopped ? Infinity : HEARTBEAT_MS);
       const { url, takeover: timeline = FIRST_TIMELINE } = this.#backupLeader.state!;
       await this.#archiver.readHeartbeat();
-      const heartbeat: Heartbeat = { timeline, writtenMs: clock.wallMs(), isStopped, ...this.#uploaded };
+      const heartbeat: Heartbeat = {
+        timeline,
+        writtenMs: clock.wallMs(),
+        isStopped,
+        ...this.#uploaded,
+        erasedMs: this.#erasedMs,
+      };
       await stores.putJson(url!, promotionKey(timeline.number, "heartbeat"), heartbeat);
     });
   }

@@ -103,6 +103,7 @@ export class TopicRestore {
       name,
       topic,
       sourceId: topic.topicId,
+      erasedFrom: { name: topic.name, root: snapshots.store.folderOf(scratch) },
       configs,
       replaces,
       progress,

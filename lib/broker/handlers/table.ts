@@ -86,6 +86,7 @@ import {
 } from "./metrics/measurements.ts";
 import { deleteRecordsHandler } from "./partitions/delete_records.ts";
 import { describeProducersHandler } from "./partitions/describe_producers.ts";
+import { erasedReader, eraseRecordsHandler, finishErasureHandler, topicDeleter } from "./partitions/erase_records.ts";
 import { fetchHandler } from "./partitions/fetch.ts";
 import { listOffsetsHandler } from "./partitions/list_offsets.ts";
 import { offsetForLeaderEpochHandler } from "./partitions/offset_for_leader_epoch.ts";
@@ -161,6 +162,8 @@ export function handlersOf(broker: Broker): GuardedHandler[] {
     guard(createAclsHandler(broker), administrator),
     guard(deleteAclsHandler(broker), administrator),
     guard(tryAccessChangeHandler(broker), administrator),
+    guard(eraseRecordsHandler(broker), topicDeleter, erasedReader),
+    guard(finishErasureHandler(broker), topicDeleter),
     guard(describeConfigsHandler(broker), perItem),
     guard(alterConfigsHandler(broker), perItem),
     guard(alterReplicaLogDirsHandler(broker), onCluster("Alter")),

@@ -22,7 +22,7 @@ import { DiskError } from "../../volume/disk/disk.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import type { Platform } from "../../volume/platform.ts";
 import type { BatchThread } from "./batch_thread.ts";
-import type { Partition } from "./partition.ts";
+import type { Partition, PartitionsOptions } from "./partition.ts";
 import { PartitionChanges } from "./partition_changes.ts";
 import { PartitionMoves } from "./partition_moves.ts";
 import { Partitions } from "./partitions.ts";
@@ -54,6 +54,7 @@ export interface PartitionStorage {
   readonly moves: PartitionMoves;
   /** The partitions that wait to be healed. */
   readonly suspects: Set<Partition>;
+  readonly erasing: PartitionsOptions["erasing"];
   readonly changes: PartitionChanges<Partition>;
 }
 
@@ -80,6 +81,7 @@ export async function createStorage(platform: Platform, options: CreateStorageOp
   const checkpoints = new CheckpointScheduler(clock, SCAN_BUDGET_BYTES / config.workers);
   const moves = new PartitionMoves(clock);
   const suspects = new Set<Partition>();
+  const erasing = {};
   const changes = new PartitionChanges<Partition>(clock, barrier);
   const stalls = new StallBackoff(clock, membership.report);
   guardedDisk.descriptors.cache = resources.handles;
@@ -88,6 +90,7 @@ export async function createStorage(platform: Platform, options: CreateStorageOp
       ? null
       : { changes, offsetsOf: backedUpOffsetsReader(disk, clock, dataFolder) },
     suspects,
+    erasing,
     moves,
     disk,
     clock,
@@ -103,7 +106,7 @@ export async function createStorage(platform: Platform, options: CreateStorageOp
     barrier,
     onStalled: (partition) => stalls.stalled(partition, () => membership.isValid()),
   });
-  return { partitions, resources, checkpoints, wals, moves, suspects, changes };
+  return { partitions, resources, checkpoints, wals, moves, suspects, erasing, changes };
 }
 
 /** Returns a function that gives the current log settings of a topic, or the defaults if it is unknown. */

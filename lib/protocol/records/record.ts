@@ -271,6 +271,18 @@ export function openRecords(
   return cursor.open(bytes, start, maxBytes) ?? cursor;
 }
 
+/** Calls `visit` with a cursor at each record of the batch at `start`. Returns a fault, or null. */
+export function visitRecords(
+  bytes: Uint8Array,
+  start: number,
+  visit: (record: RecordCursor) => void,
+): RecordsFault | null {
+  const cursor = openRecords(bytes, start);
+  if (cursor instanceof RecordsFault) return cursor;
+  while (cursor.next()) visit(cursor);
+  return cursor.fault;
+}
+
 /**
  * Calls `visit` for each record of the first batch in `batch`, in order, until it returns false. Returns a fault, or
  * null.

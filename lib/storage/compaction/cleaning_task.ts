@@ -11,6 +11,7 @@ import type { TemporaryPath, UnfencedDisk } from "../../volume/fence.ts";
 import type { AbortedTransaction } from "../segment/aborted_transactions.ts";
 import { BufferPool } from "../segment/buffer_pool.ts";
 import { BatchCleaner, type LastOfProducer } from "./batch_cleaner.ts";
+import { BatchEraser, type Removal } from "./batch_eraser.ts";
 import { type CleanedGroup, type SealedSegment, writeCleaned } from "./cleaned_segment.ts";
 import { KeyCollector } from "./cleaner_keys.ts";
 import type { Pace } from "./cleaner_pace.ts";
@@ -22,9 +23,9 @@ import { OffsetMap } from "./offset_map.ts";
 export interface CleaningPlan {
   /** Records below this offset were compacted by earlier passes. */
   readonly cleanedUpTo: number;
-  /** Batches that end below this offset are deleted already, and are dropped. */
-  readonly startOffset?: number | undefined;
-  /** Other records at or past this offset are always kept. */
+  /** If set, the pass removes only these records, and compacts nothing. */
+  readonly removal?: Removal | undefined;
+  /** Records at or past this offset are always kept. */
   readonly endOffset: number;
   /** Every aborted transaction of the log. */
   readonly aborted: readonly AbortedTransaction[];
@@ -98,7 +99,7 @@ export class InlineCleaningTask implements CleaningTask {
   readonly #keys: OffsetMap;
   readonly #last: LastRecords;
   readonly #collector: KeyCollector;
-  #cleaner: BatchCleaner | null = null;
+  #cleaner: BatchCleaner | BatchEraser | null = null;
   /** The open files that await {@link finish}, by path. */
   readonly #unfinished = new Map<string, FileHandle>();
   readonly #buffers: BufferPool;
@@ -150,13 +151,13 @@ export class InlineCleaningTask implements CleaningTask {
   }
 
   /** Creates a batch cleaner from the keys collected so far. */
-  #createCleaner(): BatchCleaner {
-    const { aborted, producers, startOffset, endOffset, nowMs, deleteRetentionMs, backedUpOffset } = this.#plan;
+  #createCleaner(): BatchCleaner | BatchEraser {
+    const { aborted, producers, removal, endOffset, nowMs, deleteRetentionMs, backedUpOffset } = this.#plan;
+    if (removal !== undefined) return new BatchEraser(removal, aborted);
     return new BatchCleaner({
       keys: this.#keys,
       last: this.#last,
       producers,
-      startOffset,
       nowMs,
       deleteRetentionMs,
       backedUpOffset,

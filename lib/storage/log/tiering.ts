@@ -131,9 +131,12 @@ async function offloadDue(parts: SegmentChangeParts, copies: SegmentCopies, opti
   }
 }
 
-/** A better file may be put in the place of a damaged segment at any time, and must not be removed. */
-function isInDoubt({ damage }: LogState, segment: Segment): boolean {
-  return damage.holdsRemovals || damage.isDamaged(segment) || damage.has("suspect", segment);
+/**
+ * A better file may be put in the place of a damaged segment at any time, and must not be removed. And a segment is
+ * downloaded to erase records from it.
+ */
+function isInDoubt({ damage, isErasing }: LogState, segment: Segment): boolean {
+  return isErasing || damage.holdsRemovals || damage.isDamaged(segment) || damage.has("suspect", segment);
 }
 
 /** Returns whether the start of a segment exceeds the local retention. `laterBytes` are those of the later segments. */
@@ -228,14 +231,17 @@ async function downloadAll(parts: SegmentChangeParts, { hasFreeSpace }: TieringO
   if (loss !== undefined) throw loss;
 }
 
-async function download(parts: SegmentChangeParts, segment: Segment): Promise<void> {
+/** Brings a segment to the volume, and removes its stub. @throws {DiskError} */
+export async function download(parts: SegmentChangeParts, segment: Segment): Promise<void> {
   const { state, state: { fence } } = parts;
+  if (!segment.isRemote) return await changing(parts, segment, () => removeStub(state, segment));
   const temporary = fence.temporaryFor(segment.logPath);
   try {
     await segment.lend(() => copyInto(state.disk, segment.file, temporary, { end: segment.sizeBytes }), {
       isRemote: true,
     });
     await changing(parts, segment, async () => {
+      if (!segment.isRemote) return;
       await fence.install([{ temporary, path: segment.logPath }]);
       await switchTo(state, segment, null);
       await removeStub(state, segment);

@@ -6,7 +6,6 @@
 import { errorText } from "../../base/observability/logger.ts";
 import { difference, intersection, rangeOf } from "../../base/offset_range.ts";
 import { DiskError } from "../../volume/disk/disk.ts";
-import { isTiered } from "../log/log_config.ts";
 import { stallKindOf } from "../log/log_state.ts";
 import type { SegmentChangeParts } from "../log/tiering.ts";
 import { GapError } from "../segment/record_check.ts";
@@ -33,7 +32,7 @@ export async function heal(parts: SegmentChangeParts, options: HealingOptions): 
         damage,
         segments: state.segments.all.filter((one) => sync.isFinished(one)),
         logStartOffset: state.logStartOffset,
-        isTiered: isTiered(state.config),
+        config: state.config,
         isStopped: () => state.refusal() !== null,
         exclusively: (change) => endWith(parts, changes, change),
       },

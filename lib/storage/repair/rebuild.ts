@@ -26,6 +26,7 @@ import { checkFile } from "../segment/file_check.ts";
 import { Fingerprint } from "../segment/fingerprint.ts";
 import { readAborted } from "../segment/load_aborted.ts";
 import type { Segment } from "../segment/segment.ts";
+import { readErased } from "../side_files/erased_records.ts";
 import type { ExaminedLog, Finding } from "./examination.ts";
 import { type Loss, shownOffsets } from "./loss_report.ts";
 import { salvage, type SegmentCopy } from "./salvage.ts";
@@ -71,6 +72,7 @@ export interface RebuildOptions {
   /** What a person was shown, and has accepted. */
   readonly accepted: readonly Loss[];
   readonly isTiered: boolean;
+  readonly compacts: boolean;
   readonly wasHealed: ((path: string) => boolean) | undefined;
   examine(segment: Segment): Promise<Finding>;
   /** Returns a path for a file of about this size, which the caller removes in the end. @throws {DiskError} */
@@ -109,7 +111,9 @@ export async function rebuild(options: RebuildOptions, all: readonly Finding[]):
     !log.segments.some((one) => one.mayBeCompacted && one.endOffset > (backup?.endOffset ?? 0));
   const results: Rebuilt[] = [];
   const start = findings.find((one) => hasOtherVersion(options, one.segment) && needsBackup(options, one));
-  const undone = start && mayUndo ? await undoCompaction(options, start.segment, findings) : [];
+  const undone = start && mayUndo && !await lacksErased(options)
+    ? await undoCompaction(options, start.segment, findings)
+    : [];
   for (const finding of findings.filter(({ segment }) => !undone.some((one) => one.finding.segment === segment))) {
     const usable = hasOtherVersion(options, finding.segment) ? { ...options, backup: undefined } : options;
     const isAltered = await differsFromBackup(usable, finding);
@@ -122,6 +126,11 @@ export async function rebuild(options: RebuildOptions, all: readonly Finding[]):
     results.push(tried.files.length > 0 ? tried : rebuilt);
   }
   return [...results, ...undone].sort((a, b) => a.finding.segment.baseOffset - b.finding.segment.baseOffset);
+}
+
+/** An erased record that the backup lacks may have replaced a value that the backup has, and nothing would show that. */
+async function lacksErased({ log: { fence }, backup, compacts }: RebuildOptions): Promise<boolean> {
+  return compacts && ((await readErased(fence.disk, fence.folder))?.offsets.at(-1) ?? -1) >= backup!.endOffset;
 }
 
 /** Returns nothing if the backup lacks any of the records that it would have to replace. */

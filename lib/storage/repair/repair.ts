@@ -6,6 +6,7 @@
 import { difference } from "../../base/offset_range.ts";
 import { DiskError } from "../../volume/disk/disk.ts";
 import type { TemporaryPath } from "../../volume/fence.ts";
+import { isTiered, type LogConfig } from "../log/log_config.ts";
 import type { Segment } from "../segment/segment.ts";
 import { examine, type Finding, type StoredExtent } from "./examination.ts";
 import { install, type Plan } from "./installation.ts";
@@ -28,7 +29,7 @@ export interface HealingOptions {
 export const WITHOUT_BACKUP: HealingOptions = { backups: () => [], hasFreeSpace: () => Promise.resolve(true) };
 
 export interface RepairedLog extends ReportedLog {
-  readonly isTiered: boolean;
+  readonly config: LogConfig;
   /** Runs `change` when nothing else uses the log's files. Afterwards, only a takeover may use them. */
   exclusively(change: () => Promise<void>): Promise<void>;
 }
@@ -74,7 +75,8 @@ export async function repair(
     };
     const accepted = (await request.read()).value?.losses ?? [];
     const { wasHealed } = healing ?? {};
-    const options = { log, accepted, isTiered: log.isTiered, wasHealed, examine: examineOne, temporaryFor };
+    const policy = { isTiered: isTiered(log.config), compacts: log.config.compacts };
+    const options = { log, accepted, ...policy, wasHealed, examine: examineOne, temporaryFor };
     let latest: readonly Rebuilt[] | undefined;
     let chosen: Plan = { rebuilt: [], backup: undefined };
     for await (const backup of healing ? thenNone(healing.backups()) : []) {

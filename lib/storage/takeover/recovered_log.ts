@@ -3,7 +3,6 @@
 import { basename } from "node:path";
 import { LOSS_NAME } from "../../partition_state.ts";
 import { DiskError } from "../../volume/disk/disk.ts";
-import { isTiered } from "../log/log_config.ts";
 import { inheritedLosses, migrateLosses } from "../migrations/legacy_losses.ts";
 import { StoreError } from "../remote/object_store.ts";
 import { LossError } from "../repair/loss_report.ts";
@@ -76,7 +75,7 @@ async function repairIfNeeded(takeover: Takeover, found: FoundLog, doubtedOffset
       ...takeover,
       ...found,
       inherited,
-      isTiered: isTiered(takeover.config),
+      config: takeover.config,
       isStopped: takeover.isStopped ?? (() => false),
       exclusively: (change) => change(),
     },

@@ -35,7 +35,7 @@ const layers: Record<string, readonly string[]> = {
     "log",
     "repair",
     "takeover compaction",
-    "image",
+    "erasure image",
     "inspection .",
   ],
   "lib/network": [".", "server", "client"],

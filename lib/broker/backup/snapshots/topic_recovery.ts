@@ -22,6 +22,7 @@ import { ErrorCode, isRefusal, KafkaError } from "../../../base/errors.ts";
 import { errorText } from "../../../base/observability/logger.ts";
 import type { DataFolders } from "../../../cluster/topics/data_folders.ts";
 import type { DeletedTopic, GroupOffset, TopicDefinition } from "../../../cluster/topics/deleted_topics.ts";
+import { eraseFromCopy, type Erasure, Erasures } from "../../../cluster/topics/erasures.ts";
 import { planTopic } from "../../../cluster/topics/topic_plan.ts";
 import { definitionOf, type Topic, type Topics } from "../../../cluster/topics/topic_registry.ts";
 import type { TopicContent } from "../../../cluster/topics/topic_staging.ts";
@@ -56,6 +57,8 @@ export interface Installation extends Pick<TopicContent, "folders"> {
   readonly topic: Omit<TopicDefinition, "name" | "topicId">;
   /** The ID of the topic whose segments these are, if the backup may know that topic. */
   readonly sourceId?: string;
+  /** The name of that topic, and the folder with the cluster files of its backup. Its erased records stay erased. */
+  readonly erasedFrom?: { readonly name: string; readonly root?: string };
   readonly configs?: GivenSettings;
   readonly offsets: readonly GroupOffset[];
   /** The topic that has the name now, and is to be deleted. */
@@ -223,6 +226,7 @@ export class TopicRecovery {
       name,
       topic,
       sourceId: topic.topicId,
+      erasedFrom: topic,
       configs,
       replaces,
       progress,
@@ -298,6 +302,7 @@ export class TopicRecovery {
       name: params.newName,
       topic: { ...definition, partitionCount: partitions.length },
       sourceId: past.definition.topicId,
+      erasedFrom: past.definition,
       configs: params.configs,
       offsets,
       replaces: replaced?.topic,
@@ -380,6 +385,8 @@ export class TopicRecovery {
     const epochAbove = await topicEpochs({ disk, clock, dataFolder });
     const nowMs = clock.wallMs();
     const shareGroups = new Set<string>();
+    const erased = await this.#erasuresOf(installation);
+    const erasedIn = Map.groupBy(erased, ({ partition }) => partition);
     const content = {
       folders,
       replaces: replaces?.topicId,
@@ -389,9 +396,14 @@ export class TopicRecovery {
         const replacedEpoch = cluster.leadershipOf(name, index)?.leaderEpoch ?? 0;
         const epochAfter = (epoch: number) => epochAbove(Math.max(epoch, replacedEpoch));
         for (const groupId of await write(index, directory, { epochAfter, nowMs })) shareGroups.add(groupId);
+        await eraseFromCopy(disk, directory, erasedIn.get(index));
         await settings.protect(directory);
       },
-      async beforeCommit(topicId: string) {
+      beforeCommit: async (topicId: string) => {
+        if ((await this.#erasuresOf(installation)).length > erased.length) {
+          throw new KafkaError(ErrorCode.INVALID_REQUEST, "records of the source were erased meanwhile; try again");
+        }
+        await new Erasures(disk, dataFolder).add(erased.map((one) => ({ ...one, topic: name })));
         if (await isIntact?.() === false) throw new KafkaError(ErrorCode.RESOURCE_NOT_FOUND, "the source was removed");
         if (replaces) refuseIfActive(await coordinatorCalls.activeGroupsOf(replaces));
         else await coordinatorCalls.restoreOffsets({ name, topicId }, offsets, shareGroups);
@@ -412,6 +424,13 @@ export class TopicRecovery {
     // The topic is in place, whether or not that can be read.
     const former = replaces && await this.#offsetsOfDeleted(replaces).catch(ignoreDiskError);
     return { ...created, retention: settings.retention, former: former ?? null };
+  }
+
+  async #erasuresOf({ erasedFrom }: Installation): Promise<Erasure[]> {
+    if (erasedFrom === undefined) return [];
+    const { disk, dataFolder } = this.options;
+    const all = [dataFolder, erasedFrom.root ?? []].flat().map((root) => new Erasures(disk, root));
+    return (await Array.fromAsync(all, async (one) => one.read(await one.names(erasedFrom.name)))).flat();
   }
 
   /** Only the deleted topic has the records that arrived while its replacement was written. */

@@ -37,6 +37,7 @@ import type { RefreshPrompts } from "../../partitions/clients/refresh_prompts.ts
 import type { FetchSessionCache } from "../../partitions/fetch/fetch_sessions.ts";
 import type { FolderMoves } from "../../partitions/folders/folder_moves.ts";
 import type { Cluster } from "../../partitions/leadership/cluster_view.ts";
+import type { RecordEraser } from "../../partitions/maintenance/record_eraser.ts";
 import type { Partitions } from "../../partitions/partitions.ts";
 import type { ReadablePartition } from "../../partitions/readable_partition.ts";
 import type { Schemas } from "../../schemas/schemas.ts";
@@ -74,6 +75,9 @@ export interface Broker {
   readonly cluster: Cluster;
   readonly topics: Topics;
   readonly partitions: Partitions;
+  readonly eraser: Pick<RecordEraser, "erase">;
+  /** See `WalSweeper.scrub`. */
+  scrubWals(): Promise<boolean>;
   readonly producerIds: ProducerIds;
   readonly groups: GroupCoordinators;
   readonly shares: SharePartitions;

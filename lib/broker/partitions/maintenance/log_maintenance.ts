@@ -206,6 +206,11 @@ export class LogMaintenance {
     return null;
   }
 
+  /** Runs `clean` when no other task has the cleaner. */
+  withCleaner<T>(clean: (options: CleaningOptions) => Promise<T>): Promise<T> {
+    return this.#cleaning.run(() => clean(this.#cleaningOptions()));
+  }
+
   #cleaningOptions(): CleaningOptions {
     const { config, session, cleaning } = this.#options;
     return {

@@ -33,6 +33,7 @@ export class WalSweeper {
   /** By data folder, so that a hung folder does not hold up the others. */
   readonly #sweeping = new KeyedMutex();
   #timers: Timer[] = [];
+  #failures = 0;
   /** Monotonic. */
   #replayUntilMs = Infinity;
 
@@ -69,6 +70,14 @@ export class WalSweeper {
     await Promise.all(this.options.dataFolders.map((dataFolder) => this.#sweep(dataFolder, this.#nodesToSweep())));
   }
 
+  /** Empties this broker's WALs of all records so far that no takeover needs. Resolves to false after a failure. */
+  async scrub(): Promise<boolean> {
+    await Promise.all(this.options.wals.current.values().map((wal) => wal.scrub()));
+    const failuresBefore = this.#failures;
+    await this.sweepNow();
+    return this.#failures === failuresBefore && this.options.membership.isValid();
+  }
+
   /** Ends this session's WALs, once the partitions are closed. */
   async closeWals(): Promise<void> {
     const { options } = this;
@@ -92,6 +101,7 @@ export class WalSweeper {
       for (const node of [membership.record, ...down]) {
         if (node === null || !membership.isValid()) return;
         await this.#sweepNode(dataFolder, node).catch((error) => {
+          this.#failures++;
           if (error instanceof FencedError) return;
           logger.warn("write-ahead log could not be cleaned up", { folder: dataFolder, error: errorText(error) });
         });

@@ -85,6 +85,15 @@ export const API_ROWS: Readonly<Record<string, Rows>> = {
   DrainBroker: [{ input: { nodeId: 0, action: "status" }, ...movesPartitions }],
   Rebalance: [{ input: { dryRun: true }, ...movesPartitions }],
   TryAccessChange: [administers],
+  EraseRecords: [
+    { input: { topic: "orders", offsets: [], includesDeleted: true }, writes: [WRITE.deletion("orders")] },
+    {
+      input: { topic: "orders", offsets: [0], validateOnly: true },
+      reads: [READ.records("orders")],
+      writes: [WRITE.deletion("orders")],
+    },
+  ],
+  FinishErasure: [{ input: { topic: "orders" }, writes: [WRITE.deletion("orders")] }],
   DescribeJob: [{ fails: /does not know this job/ }],
   CreateSnapshot: [{ input: { name: "api", topics: null }, ...administers }],
   ListSnapshots: [{ reads: [READ.cluster()] }],

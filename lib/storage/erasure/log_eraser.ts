@@ -1,0 +1,180 @@
+/**
+ * Erases single records from one log, on its leader. `docs/internals/erasing.md` has the rules.
+ *
+ * Invariants: a record is durably listed before any segment changes, and no read returns it from then on. An offset stays
+ * pending until its segment is known to lack the record. Calls must not overlap, except for reads.
+ */
+
+import { andThen } from "../../base/async/yielding.ts";
+import { ErrorCode, KafkaError } from "../../base/errors.ts";
+import { rangeOf } from "../../base/offset_range.ts";
+import { MAX_ERASED_RECORDS } from "../../protocol/messages/erase_records.ts";
+import type { RecordCursor } from "../../protocol/records/record.ts";
+import type { CleaningOptions, LogCleaner } from "../compaction/cleaner.ts";
+import type { ReadOutcome, ReadRequest } from "../log/log_reader.ts";
+import { advanceLogStartOffset, cutFilesOf } from "../log/log_trim.ts";
+import { download, type SegmentChangeParts } from "../log/tiering.ts";
+import type { Segment } from "../segment/segment.ts";
+import {
+  erasedFile,
+  type ErasedRecords,
+  isListed,
+  joined,
+  offsetsIn,
+  type RecordList,
+} from "../side_files/erased_records.ts";
+import { findRecords, type SearchedLog } from "./record_search.ts";
+import { servedWithout } from "./served_batches.ts";
+
+export interface EraserParts extends SegmentChangeParts, SearchedLog {
+  readonly cleaner: LogCleaner;
+  /** Asks for a call of {@link LogEraser.apply}. */
+  onPending(): void;
+}
+
+export interface ErasingOptions extends CleaningOptions {
+  /** Whether to remove the bytes of the records below the log start offset too. */
+  readonly includesDeleted: boolean;
+  hasFreeSpace(bytes: number): boolean;
+}
+
+/** What an erasure would do. */
+export interface ErasurePlan {
+  /** The records that the segments have. */
+  readonly added: RecordList;
+  /** Those, and the wanted offsets that are listed already. */
+  readonly offsets: readonly number[];
+  /** The names of the `.cut-<number>` files that may have erased records. */
+  readonly cutFiles: readonly string[];
+}
+
+/** The asynchronous methods throw `KafkaError` or `DiskError`. */
+export class LogEraser {
+  /** The offsets at which reads have met erased records, although they are not pending. */
+  readonly #returned = new Set<number>();
+
+  constructor(private readonly parts: EraserParts, private erased: ErasedRecords) {}
+
+  get hasPending(): boolean {
+    return this.erased.pending.length + this.#returned.size > 0;
+  }
+
+  read(request: ReadRequest): ReadOutcome | Promise<ReadOutcome> {
+    const { state, reader, onPending } = this.parts;
+    if (this.erased.isUnchecked && state.config.compacts && state.refusal() === null) {
+      onPending();
+      return { kind: "refused", errorCode: ErrorCode.KAFKA_STORAGE_ERROR };
+    }
+    return andThen(reader.read(request), (read) =>
+      servedWithout(this.erased, read, request, (offsets) => {
+        if (this.hasPending) return;
+        for (const offset of offsets) this.#returned.add(offset);
+        onPending();
+      }));
+  }
+
+  /** Changes nothing. @param wanted ascending */
+  async plan(wanted: readonly number[], includesDeleted: boolean): Promise<ErasurePlan> {
+    const { state, state: { segments }, exclusively } = this.parts;
+    const found = await findRecords(this.parts, { offsets: wanted, addsOlder: state.config.compacts });
+    const all = joined([this.erased, found], { firstOffset: state.logStartOffset, endOffset: Infinity });
+    if (all.offsets.length > MAX_ERASED_RECORDS) {
+      const advice = "delete the oldest records with kaas delete-records, or copy the others to a new topic";
+      throw refusal(`a partition can have ${MAX_ERASED_RECORDS} erased records; ${advice}`);
+    }
+    const named = new Set([...wanted, ...found.offsets]);
+    // A producer sends the records of a torn tail again, so they are also at the start of the next segment.
+    const mayHaveRecords = (firstOffset: number) => {
+      const { endOffset } = segments.floor(segments.floor(firstOffset).endOffset);
+      return offsetsIn(all.offsets, { firstOffset, endOffset }).length > 0;
+    };
+    const cutFiles = await exclusively(() =>
+      cutFilesOf(state, (offset) => includesDeleted && offset < state.logStartOffset || mayHaveRecords(offset))
+    );
+    return { added: found, offsets: [...new Set(all.offsets)].filter((offset) => named.has(offset)), cutFiles };
+  }
+
+  /** Durably lists the records, and removes the `.cut-<number>` files. */
+  async accept({ added, cutFiles }: ErasurePlan): Promise<void> {
+    const { fence, folder } = this.parts.state;
+    if (added.offsets.length > 0) await this.#add(added, this.erased.isUnchecked);
+    if (cutFiles.length > 0) await fence.remove(cutFiles.map((name) => `${folder}/${name}`)).then(() => fence.sync());
+  }
+
+  /** Looks for older values in a compacted log that comes from a copy. Until then, that log serves no read. */
+  async check(): Promise<void> {
+    if (!this.erased.isUnchecked) return;
+    await this.#add(await this.#stillThere(this.erased.pending, this.parts.state.config.compacts), false);
+  }
+
+  /** Rewrites the segments that have erased records. Resolves to false if it was interrupted, and is to be repeated. */
+  async apply(options: ErasingOptions): Promise<boolean> {
+    const { state, state: { segments, damage }, sync, exclusively } = this.parts;
+    const pending = ascending([...this.erased.pending, ...this.#returned]);
+    const there = await this.#stillThere(pending, false);
+    const due = new Set(there.offsets.map((offset) => segments.floor(offset)));
+    if (options.includesDeleted) {
+      await exclusively((rolling) => advanceLogStartOffset(state, sync, 0, rolling));
+      if (segments.first.baseOffset < state.logStartOffset) due.add(segments.first);
+    }
+    state.isErasing = true;
+    try {
+      for (const segment of due) if (!await this.#rewrite(segment, options)) return false;
+    } finally {
+      state.isErasing = false;
+    }
+    const unreached = damage.unavailable.flatMap((range) => offsetsIn(pending, range));
+    if (pending.length > unreached.length) await this.#save({ ...this.erased, pending: unreached });
+    this.#returned.clear();
+    if (unreached.length > 0) {
+      throw refusal(`offset ${unreached[0]} is damaged; see kaas health, and repair that first`);
+    }
+    return true;
+  }
+
+  async #rewrite(segment: Segment, options: ErasingOptions): Promise<boolean> {
+    const { state, cleaner } = this.parts;
+    await state.loadSegments();
+    if (!state.segments.has(segment)) return false;
+    if (!options.hasFreeSpace(segment.sizeBytes * (segment.isRemote ? 2 : 1))) {
+      throw refusal(`the volume has no room to copy ${segment.logPath}; free some, and run the command again`);
+    }
+    if (segment.hasStub) await download(this.parts, segment);
+    const outcome = await cleaner.shrink(segment, joined([this.erased], rangeOf(segment)), options);
+    if (outcome.kind === "failed") throw refusal(outcome.problem);
+    if (outcome.kind === "cleaned" && outcome.unreadableBatches > 0) {
+      throw refusal(`a batch in ${segment.logPath} cannot be read, and keeps its records`);
+    }
+    return outcome.kind === "cleaned";
+  }
+
+  #stillThere(offsets: readonly number[], addsOlder: boolean): Promise<RecordList> {
+    const isWanted = (record: RecordCursor) => isListed(this.erased, record);
+    return findRecords(this.parts, { offsets, isWanted, addsOlder, skipsDamage: true });
+  }
+
+  #add(added: RecordList, isUnchecked: boolean): Promise<void> {
+    const kept = { firstOffset: this.parts.state.logStartOffset, endOffset: Infinity };
+    const pending = ascending([...this.erased.pending, ...added.offsets]);
+    return this.#save({ ...joined([this.erased, added], kept), pending, isUnchecked });
+  }
+
+  async #save(erased: ErasedRecords): Promise<void> {
+    const { state, state: { disk, fence, folder }, exclusively } = this.parts;
+    await exclusively(async () => {
+      // Healing changes the file too, and then stalls the log.
+      const errorCode = state.refusal();
+      if (errorCode !== null) throw new KafkaError(errorCode, state.stalled?.message);
+      await erasedFile(disk, folder).write(fence, erased);
+      this.erased = erased;
+    });
+  }
+}
+
+function ascending(offsets: readonly number[]): number[] {
+  return [...new Set(offsets)].sort((a, b) => a - b);
+}
+
+function refusal(message: string): KafkaError {
+  return new KafkaError(ErrorCode.POLICY_VIOLATION, message);
+}
