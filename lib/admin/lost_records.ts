@@ -47,7 +47,7 @@ function effectOf(partition: string, losses: readonly Loss[], hasTransactions: b
   const offsets = union(losses.flatMap(shownOffsets));
   const givesUp = offsets.length > 0;
   const actions = [
-    losses.some(({ isUnconfirmed }) => isUnconfirmed) && "uses the file as it is",
+    losses.some(({ isUnconfirmed }) => isUnconfirmed) && "uses what the file and any backup have",
     givesUp && `gives up ${offsetsText(offsets)}, which consumers then skip`,
   ];
   return [

@@ -45,7 +45,7 @@ export class GoodCopy {
   constructor(private readonly stored: StoredLog, private readonly image: LogImage, followsHealing: boolean) {
     const deleted = { firstOffset: 0, endOffset: image.logStartOffset };
     // Offsets that the leader has just failed to heal from this backup are unreadable there too, so need no protection.
-    const beyondRepair = followsHealing ? image.beyondRepair ?? [] : [];
+    const beyondRepair = followsHealing ? difference(image.beyondRepair ?? [], image.unconfirmed ?? []) : [];
     this.#offsets = difference([offsetsOf(stored.image)], [
       deleted,
       ...gapsOfLog(stored),

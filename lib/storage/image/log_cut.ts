@@ -3,13 +3,14 @@
 import { basename } from "node:path";
 import { ErrorCode } from "../../base/errors.ts";
 import { difference, rangeOf } from "../../base/offset_range.ts";
-import { CLEANER_CHECKPOINT_NAME, segmentStem, stemOfFile } from "../../partition_state.ts";
+import { CLEANER_CHECKPOINT_NAME, LOSS_NAME, segmentStem, stemOfFile } from "../../partition_state.ts";
 import { DiskError, isGone } from "../../volume/disk/disk.ts";
 import { LogState } from "../log/log_state.ts";
 import { LogSync } from "../log/log_sync.ts";
 import type { SegmentIndexing } from "../log/segment_indexing.ts";
 import { ShareStore, type StoredShare } from "../log/share_store.ts";
 import { BLOCK_BYTES } from "../remote/extent.ts";
+import { recordedLosses } from "../repair/loss_report.ts";
 import { NO_CHECKSUM } from "../segment/aborted_transactions.ts";
 import { SMALL_SEGMENT_BYTES } from "../segment/file_check.ts";
 import { GapError } from "../segment/record_check.ts";
@@ -99,12 +100,17 @@ export class LogCut implements Disposable {
       segments.push(await this.#imageOf(one, byStem.get(segmentStem(one.epoch, one.baseOffset)) ?? [], keep));
     }
     const cleaner = names.includes(CLEANER_CHECKPOINT_NAME) ? await readCleanerCheckpoint(disk, folder) : null;
+    const losses = names.includes(LOSS_NAME) ? await recordedLosses(disk, folder) : [];
     // Check that this broker still leads: a new leader may have replaced the files that were just kept.
     await fence.check();
     if (state.phase === "closed" || state.isHealing) throw new DiskError("closed", "list", folder);
     const suspects = state.segments.all.filter((one) => damage.has("suspect", one));
     const givenUp = damage.offsets("given-up");
     const beyondRepair = difference(damage.unavailable, suspects.map(rangeOf));
+    const unconfirmed = losses.filter(({ isUnconfirmed }) => isUnconfirmed).flatMap((loss) => {
+      const segment = all.find(({ logPath }) => basename(logPath) === loss.segment);
+      return segment ? difference([rangeOf(segment)], loss.offsets) : [];
+    });
     return {
       ...this.#end,
       undecided: state.producers.undecided,
@@ -115,6 +121,7 @@ export class LogCut implements Disposable {
       cleaner: cleaner?.value ??
         (all.some((one) => one.fingerprint?.isCompacted) ? { cleanedUpTo: 0, horizonMs: null } : null),
       beyondRepair,
+      ...unconfirmed.length > 0 && { unconfirmed },
       ...missing.length > 0 && { missing },
       ...givenUp.length > 0 && { givenUp },
     };

@@ -62,8 +62,10 @@ export interface LogImage {
   readonly undecided: readonly UndecidedRange[];
   readonly shares: readonly StoredShare[];
   readonly cleaner: CleanerCheckpoint | null;
-  /** The offsets that the leader has found neither on the volume nor in the backup. */
+  /** The offsets that the leader does not serve, although it has tried to heal them. */
   readonly beyondRepair?: readonly OffsetRange[] | undefined;
+  /** Those of them that only wait for a person to confirm their file. The backup may have them. */
+  readonly unconfirmed?: readonly OffsetRange[] | undefined;
   readonly missing?: readonly MissingSegment[] | undefined;
   readonly givenUp?: readonly OffsetRange[] | undefined;
 }

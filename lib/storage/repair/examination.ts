@@ -278,7 +278,9 @@ function problemOf(verdict: SegmentVerdict, finding: Omit<Finding, "loss">, tail
     "unreadable end": `${name} cannot be read`,
     "unreadable records": `${name} cannot be read`,
     "unreadable and unconfirmed": `${name} cannot be read`,
-    "unconfirmed": `${name} has ${has}, but nothing shows that it is the lost file, or all of it`,
+    "unconfirmed": finding.isProvable
+      ? `${name} has ${has}, but is shortened or damaged, so that nothing shows that it is the right file`
+      : `${name} has ${has}, but nothing shows that it is the lost file, or all of it`,
     "missing": `${name} is missing`,
     "missing, and write-ahead log": `${name} is missing, and ${wal}`,
     "write-ahead log": wal,

@@ -106,6 +106,24 @@ backupTest("A file that cannot be recognized needs no person if the backup fills
   assert.deepEqual(await valuesOf(await restored(), "t"), [..."abcde"]);
 });
 
+backupTest(
+  "The backup keeps its part of a shortened segment until a person confirms the file",
+  eagerGc,
+  async (setup) => {
+    const { wire, store, restored } = setup;
+    await backedUp(wire, "abc", {});
+    await write(wire, "t", "de", VALUE_BYTES);
+    await whileStopped(wire, () => {});
+    await write(wire, "t", "f");
+    await whileStopped(wire, () => Deno.truncateSync(segmentsOf(wire)[0], 200));
+    for (const _ of [1, 2]) await incompleteBackup(wire);
+    assert.deepEqual(await valuesOf(await restored({}, `${store.url} --accept-data-loss`), "t"), [..."abc"]);
+    assert.match((await tryAdmin(`repair --data ${wire.folder} --yes`)).out, /gives up offsets 3 to 4,/);
+    await until(async () => (await wire.fetch("t", 0)).errorCode === ErrorCode.NONE, "the repair");
+    assert.deepEqual(await valuesOf(wire, "t"), [..."abcf"]);
+  },
+);
+
 backupTest("backup run heals a removed active segment, and offsets continue without a gap", {}, async ({ wire }) => {
   await backedUp(wire, "abc", {});
   Deno.removeSync(segmentsOf(wire)[0]);

@@ -138,7 +138,7 @@ lossTest("No copy of a crashed leader's last segment ends its loss until a perso
   await broker.serves("", offline);
 
   putBack(copy, path);
-  await broker.accept(/has offsets 4 to 7.*uses the file as it is, and gives up offsets 8 and later/);
+  await broker.accept(/has offsets 4 to 7.*uses what the file and any backup have, and gives up offsets 8 and later/);
   await broker.serves("abcdefgh");
   assert.ok(await broker.write("i") > 2 ** 31, "an offset may have been used twice");
   await broker.isWhole();

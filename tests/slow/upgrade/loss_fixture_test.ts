@@ -46,7 +46,7 @@ lossTest("middle", "a segment that is put back is served once it is confirmed", 
   putBack(`${lost}/${MIDDLE}`, `${broker.folder}/${MIDDLE}`);
   await broker.repairShows(/has offsets 2 to 3, but nothing shows that it is the lost file/);
   await broker.serves("ab", refused);
-  await broker.accept(/uses the file as it is\./);
+  await broker.accept(/uses what the file and any backup have\./);
 });
 
 lossTest("middle", "the loss can be accepted", "abefg", async (broker) => {
@@ -75,7 +75,7 @@ async function lacksWal(broker: LossyBroker): Promise<void> {
 async function confirmWal(broker: LossyBroker): Promise<void> {
   await broker.repairShows(/(has offsets 0 to \d, but nothing shows.*){10}/s);
   await broker.serves("", { error: "KAFKA_STORAGE_ERROR" });
-  await broker.accept(/In t\/0, .*has offsets 0 to 5.*uses the file as it is, and gives up offsets 6 /);
+  await broker.accept(/In t\/0, .*has offsets 0 to 5.*uses what the file and any backup have, and gives up offsets 6 /);
 }
 
 lossTest("wal", "the loss can be accepted", "abcg", async (broker) => {
@@ -97,7 +97,7 @@ lossTest("last-segment", "the segment is completed from the .lost- file", "abcde
   await broker.serves("", refused);
   await broker.repairShows(/00\.log is missing.*gives up offsets 0 /);
   putBack(`${lost}/${FIRST}`, `${broker.folder}/${FIRST}`);
-  await broker.accept(/has offsets 0 to 5.*uses the file as it is, and gives up offsets 6 /);
+  await broker.accept(/has offsets 0 to 5.*uses what the file and any backup have, and gives up offsets 6 /);
 });
 
 lossTest("last-segment", "accepting the loss keeps the .lost- file under another name", "g", async (broker) => {
