@@ -20,6 +20,7 @@ import { BrokerHealth, type MonitoredNode } from "../../../../../lib/broker/heal
 import { logConfigLookup } from "../../../../../lib/broker/partitions/create_storage.ts";
 import { LogMaintenance } from "../../../../../lib/broker/partitions/maintenance/log_maintenance.ts";
 import { verifyLog } from "../../../../../lib/broker/partitions/maintenance/log_verification.ts";
+import { RecordEraser } from "../../../../../lib/broker/partitions/maintenance/record_eraser.ts";
 import type { Partition } from "../../../../../lib/broker/partitions/partition.ts";
 import type { Arrival } from "../../../../../lib/broker/partitions/partition_moves.ts";
 import { WalSweeper, type WalSweeperOptions } from "../../../../../lib/broker/partitions/wal/wal_sweeper.ts";
@@ -27,6 +28,7 @@ import { coordinatorKinds } from "../../../../../lib/cluster/membership/shard_la
 import { FULL_SIZES } from "../../../../../lib/config/memory_plan.ts";
 import { ZERO_UUID } from "../../../../../lib/protocol/schema.ts";
 import { inlineCleaner } from "../../../../../lib/storage/compaction/cleaning_task.ts";
+import type { ErasurePlan } from "../../../../../lib/storage/erasure/log_eraser.ts";
 import { ignoreDiskError } from "../../../../../lib/volume/disk/disk.ts";
 import { TestBroker, type TestBrokerOptions } from "../../../../support/brokers/test_broker.ts";
 import type { ProcessGate } from "../../../../support/simulation/process_gate.ts";
@@ -60,6 +62,7 @@ export interface RepairBrokerOptions {
 export class RepairBroker {
   readonly #healer: Healer;
   readonly #maintenance: LogMaintenance;
+  readonly #eraser: RecordEraser;
   readonly #sweeper: WalSweeper;
   readonly #backups: BackupLeader;
   readonly #mover: SegmentMover;
@@ -81,6 +84,8 @@ export class RepairBroker {
       logConfigOf: logConfigLookup(topics, config),
       reloadSettings: () => Promise.resolve(),
     });
+    this.#eraser = new RecordEraser({ ...platform, dataFolder, maintenance: this.#maintenance });
+    storage.erasing.onPending = (partition) => this.#eraser.resume(partition);
     const sweeping = { ...platform, ...storage, store: topicStore, dataFolders: [dataFolder] };
     const membership = { ...storage.membership, record: { ...storage.membership.record, nodeId: options.nodeId } };
     const brokers = { observations: () => [] };
@@ -185,6 +190,11 @@ export class RepairBroker {
 
   compact(): Promise<void> {
     return this.#maintenance.compact();
+  }
+
+  erase(offsets: readonly number[], onAccepted: (plan: ErasurePlan) => void): Promise<boolean> {
+    const order = { offsets, includesDeleted: false, validateOnly: false };
+    return this.#attempt("erasure", this.#eraser.erase(this.partition, order, onAccepted));
   }
 
   /** Resolves to whether the verification has reached its end. */

@@ -13,6 +13,7 @@
  *    broker is healthy. That takes no repair if each harmed segment is back or in the backup, and was on record. If
  *    all good copies are back before any repair, none gives up an acknowledged record.
  * 6. **Agreement.** `inspect-partition --verify`, `kaas repair`, health and the next leader find the same losses.
+ * 7. **Erasure.** An erased record is never served again, nor in a compacted log an older value of its key.
  *
  * There are two exceptions, and `evidence.ts` decides where each applies:
  *
@@ -25,7 +26,7 @@
 
 import { contains, type OffsetRange } from "../../../../../lib/base/offset_range.ts";
 
-export type Rule = "truth" | "preservation" | "finality" | "honesty" | "recovery" | "agreement";
+export type Rule = "truth" | "preservation" | "finality" | "honesty" | "recovery" | "agreement" | "erasure";
 
 export class Violation extends Error {
   override readonly name = "Violation";
@@ -63,6 +64,8 @@ export interface Sent {
   isGivenUp: boolean;
   /** Set once a consumer has skipped the record after it was given up. */
   isGone: boolean;
+  /** Set once the leader has accepted to erase it. */
+  isErased?: boolean;
 }
 
 /** What a consumer got that read from the log start offset until an error or the end. */
@@ -98,6 +101,7 @@ export class Model {
     if (sent === undefined) throw new Violation("truth", `offset ${offset} has a record that nobody has sent`);
     this.#told(sent, offset);
     if (sent.isGone) throw new Violation("finality", `offset ${offset} was given up and skipped, and is served again`);
+    if (sent.isErased) throw new Violation("erasure", `offset ${offset} was erased, and is served again`);
     const outcome = sent.transaction?.outcome;
     if (isolation === "read_committed" && (outcome === "abort" || outcome === "open")) {
       throw new Violation("truth", `read_committed got offset ${offset}, whose transaction's outcome is ${outcome}`);
@@ -119,6 +123,14 @@ export class Model {
 
   deleting(endOffset: number): void {
     for (const sent of this.sent) sent.isRemovable ||= sent.offset !== null && sent.offset < endOffset;
+  }
+
+  /** Returns the records that go with these, and lets kaas remove them. */
+  erasing(chosen: readonly Sent[], compacts: boolean): Sent[] {
+    const isOlder = (sent: Sent) => chosen.some(({ key, id }) => compacts && sent.key === key && sent.id < id);
+    const all = this.sent.filter((sent) => chosen.includes(sent) || isOlder(sent));
+    for (const sent of all) sent.isRemovable = true;
+    return all;
   }
 
   expiring(beforeMs: number): void {

@@ -35,6 +35,7 @@ Deno.test("The simulation of repairs reaches the work that kaas may refuse for a
     "tiering removed",
     "undelete succeeded",
     "clone succeeded",
+    "erasure succeeded",
   ]);
   for (let seed = 0; seed < SEEDS && wanted.size > 0; seed++) {
     const trace = await runSchedule(seed).then((lines) => lines.join("\n"), (error) => error.cause);

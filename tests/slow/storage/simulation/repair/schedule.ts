@@ -130,6 +130,7 @@ class Schedule {
       ["compact", 5 * compacted, withBroker(compact)],
       ["retain", 1, withBroker(() => this.#retain())],
       ["delete records", 1, withBroker(() => this.#deleteRecords())],
+      ["erase", 3, withBroker(() => this.#erase())],
       ["back up", 3 * backedUp, withBroker(backUp)],
       ["tier", 3 * tiered, withBroker(tier)],
       ["verify", 1, withBroker(() => verify(this))],
@@ -205,6 +206,28 @@ class Schedule {
       world.clock.jumpWall(2000);
       await this.evidence.compacting(() => world.run(world.broker!.compact()));
     }
+  }
+
+  async #erase(): Promise<void> {
+    const { world, world: { model }, random, hazards } = this;
+    const erasable = model.sent.filter(({ key, isAcknowledged, isForgettable, transaction }) =>
+      key !== null && isAcknowledged && !isForgettable && transaction?.outcome !== "open"
+    );
+    if (erasable.length === 0) return;
+    if (random.chance(0.3)) hazards.copy();
+    const chosen = [random.pick(erasable), random.pick(erasable)];
+    const doomed = model.erasing(chosen, this.#isCompacted);
+    const erasing = world.broker!.erase(chosen.map(({ offset }) => offset!), ({ offsets }) => {
+      world.trace.push(`    offsets ${offsets}`);
+      const erased = chosen.filter(({ offset }) => offsets.includes(offset!));
+      const replacing = erased.filter(({ transaction }) => (transaction?.outcome ?? "commit") === "commit");
+      for (const sent of doomed) {
+        sent.isErased ||= erased.includes(sent) || replacing.some(({ key, id }) => sent.key === key && sent.id < id);
+      }
+    });
+    await this.evidence.compacting(() => world.run(erasing, { yields: true }));
+    // What was set aside may have gone too.
+    hazards.filesChanged();
   }
 
   async #tier(): Promise<void> {
