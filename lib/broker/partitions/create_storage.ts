@@ -8,6 +8,7 @@ import { readGeneration } from "../../cluster/membership/generation_file.ts";
 import type { Membership } from "../../cluster/membership/membership.ts";
 import { backedUpOffsetsReader } from "../../cluster/topics/backed_up_offsets.ts";
 import type { DataFolders } from "../../cluster/topics/data_folders.ts";
+import { Erasures } from "../../cluster/topics/erasures.ts";
 import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { FolderTopicStore } from "../../cluster/topics/topic_store.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
@@ -81,7 +82,7 @@ export async function createStorage(platform: Platform, options: CreateStorageOp
   const checkpoints = new CheckpointScheduler(clock, SCAN_BUDGET_BYTES / config.workers);
   const moves = new PartitionMoves(clock);
   const suspects = new Set<Partition>();
-  const erasing = {};
+  const erasing = { recordedIn: ({ topic, index }: Partition) => new Erasures(disk, dataFolder).listOf(topic, index) };
   const changes = new PartitionChanges<Partition>(clock, barrier);
   const stalls = new StallBackoff(clock, membership.report);
   guardedDisk.descriptors.cache = resources.handles;

@@ -8,7 +8,13 @@
 import { createHash } from "node:crypto";
 import * as z from "zod";
 import { mapLimited } from "../../base/async/map_limited.ts";
-import { erasedFile, joined, recordListSchema, toReapply } from "../../storage/side_files/erased_records.ts";
+import {
+  erasedFile,
+  joined,
+  type RecordList,
+  recordListSchema,
+  toReapply,
+} from "../../storage/side_files/erased_records.ts";
 import { readManifest } from "../../storage/side_files/manifest.ts";
 import type { Disk, ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
@@ -47,6 +53,11 @@ export class Erasures {
   async read(names: readonly string[]): Promise<Erasure[]> {
     const all = await mapLimited(names, FILES_AT_ONCE, (name) => fileAt(this.disk, this.#folder, name).readOrThrow());
     return all.filter((one) => one !== null);
+  }
+
+  async listOf(topic: string, index: number): Promise<RecordList> {
+    const all = await this.read(await this.names(topic));
+    return joined(all.filter(({ partition }) => partition === index), { firstOffset: 0, endOffset: Infinity });
   }
 
   async add(erasures: readonly Erasure[]): Promise<void> {

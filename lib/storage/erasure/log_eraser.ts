@@ -7,7 +7,7 @@
 
 import { andThen } from "../../base/async/yielding.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
-import { rangeOf } from "../../base/offset_range.ts";
+import { rangeOf, rangesFrom } from "../../base/offset_range.ts";
 import { MAX_ERASED_RECORDS } from "../../protocol/messages/erase_records.ts";
 import type { RecordCursor } from "../../protocol/records/record.ts";
 import type { CleaningOptions, LogCleaner } from "../compaction/cleaner.ts";
@@ -20,10 +20,11 @@ import {
   type ErasedRecords,
   isListed,
   joined,
+  NONE_ERASED,
   offsetsIn,
   type RecordList,
 } from "../side_files/erased_records.ts";
-import { findRecords, type SearchedLog } from "./record_search.ts";
+import { damaged, findRecords, type SearchedLog } from "./record_search.ts";
 import { servedWithout } from "./served_batches.ts";
 
 export interface EraserParts extends SegmentChangeParts, SearchedLog {
@@ -53,15 +54,20 @@ export class LogEraser {
   /** The offsets at which reads have met erased records, although they are not pending. */
   readonly #returned = new Set<number>();
 
-  constructor(private readonly parts: EraserParts, private erased: ErasedRecords) {}
+  /** Set until {@link check} has searched all that can be read. */
+  #awaitsCheck: boolean;
+
+  constructor(private readonly parts: EraserParts, private erased: ErasedRecords) {
+    this.#awaitsCheck = erased.isUnchecked;
+  }
 
   get hasPending(): boolean {
-    return this.erased.pending.length + this.#returned.size > 0;
+    return this.erased.isUnchecked || this.erased.pending.length + this.#returned.size > 0;
   }
 
   read(request: ReadRequest): ReadOutcome | Promise<ReadOutcome> {
     const { state, reader, onPending } = this.parts;
-    if (this.erased.isUnchecked && state.config.compacts && state.refusal() === null) {
+    if (this.#awaitsCheck && state.config.compacts && state.refusal() === null) {
       onPending();
       return { kind: "refused", errorCode: ErrorCode.KAFKA_STORAGE_ERROR };
     }
@@ -104,7 +110,14 @@ export class LogEraser {
   /** Looks for older values in a compacted log that comes from a copy. Until then, that log serves no read. */
   async check(): Promise<void> {
     if (!this.erased.isUnchecked) return;
-    await this.#add(await this.#stillThere(this.erased.pending, this.parts.state.config.compacts), false);
+    const { config: { compacts }, damage, logStartOffset } = this.parts.state;
+    const found = compacts ? await this.#stillThere(this.erased.pending, true) : NONE_ERASED;
+    // Lost records may return, and only the erased records can show which of those are older values.
+    const [lost] = compacts ? rangesFrom(damage.unavailable, logStartOffset) : [];
+    const isPartial = lost?.firstOffset <= this.erased.offsets.at(-1)!;
+    if (this.#awaitsCheck || !isPartial) await this.#add(found, isPartial);
+    this.#awaitsCheck = false;
+    if (isPartial) throw damaged(lost.firstOffset);
   }
 
   /** Rewrites the segments that have erased records. Resolves to false if it was interrupted, and is to be repeated. */
@@ -126,9 +139,7 @@ export class LogEraser {
     const unreached = damage.unavailable.flatMap((range) => offsetsIn(pending, range));
     if (pending.length > unreached.length) await this.#save({ ...this.erased, pending: unreached });
     this.#returned.clear();
-    if (unreached.length > 0) {
-      throw refusal(`offset ${unreached[0]} is damaged; see kaas health, and repair that first`);
-    }
+    if (unreached.length > 0) throw damaged(unreached[0]);
     return true;
   }
 

@@ -84,6 +84,7 @@ async function scan(
   visit: (record: RecordCursor, batch: Uint8Array) => void,
 ): Promise<void> {
   const after = (from: number) => nextWanted(Math.max(from, state.logStartOffset));
+  let unyieldedBytes = 0;
   for (let offset = after(0); offset < state.highWatermark; offset = after(offset)) {
     const read = await reader.read({ offset, maxBytes: READ_BYTES, minOneBatch: true, limit: "highWatermark" });
     if (read.kind === "refused") {
@@ -98,12 +99,15 @@ async function scan(
         const batch = read.bytes.subarray(at, at + sizeInBytes(read.bytes, at));
         const isSearched = !isControl(batch) && after(baseOffset(batch)) < nextOffset(batch);
         const fault = isSearched ? visitRecords(batch, 0, (record) => visit(record, batch)) : null;
-        if (fault !== null && !skipsDamage) throw unreadable(ErrorCode.CORRUPT_MESSAGE, baseOffset(batch));
+        if (fault !== null && !skipsDamage) throw damaged(baseOffset(batch));
         offset = nextOffset(batch);
       }
     } finally {
       read.release();
     }
+    unyieldedBytes += read.bytes.length;
+    if (unyieldedBytes < READ_BYTES / 2) continue;
+    unyieldedBytes = 0;
     await yieldToEventLoop();
   }
 }
@@ -112,8 +116,14 @@ function keyOf({ bytes, keyStart, keyLength }: RecordCursor): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset + keyStart, keyLength).toString("latin1");
 }
 
+export function damaged(offset: number): KafkaError {
+  return new KafkaError(
+    ErrorCode.POLICY_VIOLATION,
+    `offset ${offset} is damaged; see kaas health, and repair that first`,
+  );
+}
+
 function unreadable(errorCode: ErrorCode, offset: number): KafkaError {
-  return errorCode === ErrorCode.CORRUPT_MESSAGE
-    ? new KafkaError(ErrorCode.POLICY_VIOLATION, `offset ${offset} is damaged; see kaas health, and repair that first`)
-    : new KafkaError(errorCode, `offset ${offset} cannot be read: ${errorName(errorCode)}`);
+  if (errorCode === ErrorCode.CORRUPT_MESSAGE) return damaged(offset);
+  return new KafkaError(errorCode, `offset ${offset} cannot be read: ${errorName(errorCode)}`);
 }

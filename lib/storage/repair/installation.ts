@@ -13,7 +13,7 @@ import { union } from "../../base/offset_range.ts";
 import { segmentFileName, SNAPSHOT_NAME, stemOfFile } from "../../partition_state.ts";
 import { stubFile } from "../remote/stub.ts";
 import { readCleanerCheckpoint, writeCleanerCheckpoint } from "../side_files/cleaner_checkpoint.ts";
-import { erasedFile, readErased, toReapply } from "../side_files/erased_records.ts";
+import { erasedFile, toReapply } from "../side_files/erased_records.ts";
 import { checkpointFile, readCheckpoint, type RecoveryCheckpoint } from "../side_files/recovery_checkpoint.ts";
 import type { ExaminedLog, Finding } from "./examination.ts";
 import type { BackedUpLog, NewFile, Rebuilt } from "./rebuild.ts";
@@ -45,8 +45,8 @@ export async function install(
   }
   const files = rebuilt.flatMap(({ files }) => files);
   if (files.length === 0) return;
-  const erased = await readErased(disk, folder);
-  if (erased !== null) await erasedFile(disk, folder).write(fence, toReapply(erased));
+  const { value: erased } = await erasedFile(disk, folder).read();
+  if (erased) await erasedFile(disk, folder).write(fence, toReapply(erased));
   if (isDerived && rebuilt.some(({ finding }) => finding.segment.fingerprint === null)) {
     await fence.remove([`${folder}/${SNAPSHOT_NAME}`]);
     await fence.sync();

@@ -26,7 +26,7 @@ import { checkFile } from "../segment/file_check.ts";
 import { Fingerprint } from "../segment/fingerprint.ts";
 import { readAborted } from "../segment/load_aborted.ts";
 import type { Segment } from "../segment/segment.ts";
-import { readErased } from "../side_files/erased_records.ts";
+import { erasedFile } from "../side_files/erased_records.ts";
 import type { ExaminedLog, Finding } from "./examination.ts";
 import { type Loss, shownOffsets } from "./loss_report.ts";
 import { salvage, type SegmentCopy } from "./salvage.ts";
@@ -130,7 +130,9 @@ export async function rebuild(options: RebuildOptions, all: readonly Finding[]):
 
 /** An erased record that the backup lacks may have replaced a value that the backup has, and nothing would show that. */
 async function lacksErased({ log: { fence }, backup, compacts }: RebuildOptions): Promise<boolean> {
-  return compacts && ((await readErased(fence.disk, fence.folder))?.offsets.at(-1) ?? -1) >= backup!.endOffset;
+  if (!compacts) return false;
+  const { kind, value } = await erasedFile(fence.disk, fence.folder).read();
+  return kind === "damaged" || (value?.offsets.at(-1) ?? -1) >= backup!.endOffset;
 }
 
 /** Returns nothing if the backup lacks any of the records that it would have to replace. */

@@ -14,7 +14,7 @@ import { baseOffset, isControl, nextOffset, recordsCount } from "../../protocol/
 import type { RecordsFault } from "../../protocol/records/fault.ts";
 import { type RecordCursor, visitRecords } from "../../protocol/records/record.ts";
 import { emptyBatch, filterBatch } from "../../protocol/records/rewrite.ts";
-import { DiskError, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
+import type { ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { JsonFile } from "../../volume/disk/json_file.ts";
 
 /** Two lists of one length, ascending by offset. */
@@ -41,16 +41,6 @@ export function erasedFile(disk: ReadOnlyDisk, folder: string): JsonFile<ErasedR
     hasCopy: true,
     isCompact: true,
   });
-}
-
-/** Returns null if nothing was ever erased. @throws {DiskError} also if the file and its copy are damaged */
-export async function readErased(disk: ReadOnlyDisk, folder: string): Promise<ErasedRecords | null> {
-  const file = erasedFile(disk, folder);
-  const { kind, value = null } = await file.read();
-  if (kind !== "damaged") return value;
-  const message =
-    `${file.path} and its copy are damaged; remove both, and erase again what may come back from a backup`;
-  throw Object.assign(new DiskError("io", "read", file.path), { message });
 }
 
 /** Returns the state of a log whose segments may have any of these records again. */

@@ -68,7 +68,7 @@ backupTest(
     await admin("topics clone t from-snapshot --snapshot before", wire);
     await admin(`topics clone t from-backup --from backup --backup ${id}`, wire);
     await admin("topics clone from-snapshot again", wire);
-    await admin("topics restore t --snapshot before --execute --yes", wire);
+    await admin("topics restore t --snapshot before --execute", wire);
     const drill = await restored({}, `${store.url} --backup ${id}`);
     for (
       const [broker, topic] of [
@@ -87,7 +87,7 @@ backupTest("A restore to an earlier time keeps another record that gets an erase
   await append(wire, ["a"]);
   await admin("snapshots create early", wire);
   await erase(wire, "t", [await append(wire, [SECRET])]);
-  await admin("topics restore t --snapshot early --execute --yes", wire);
+  await admin("topics restore t --snapshot early --execute", wire);
   assert.equal(await append(wire, ["b".repeat(SECRET.length)]), 1);
   await admin("topics clone t copy", wire);
   assert.deepEqual(await valuesOf(wire, "copy"), ["a", "b".repeat(SECRET.length)]);
@@ -198,11 +198,7 @@ backupTest("A file that was set aside ends with its segment", {}, async ({ wire 
 
 backupTest("Erasing refuses an offline partition and an internal topic, and says why", {}, async ({ wire }) => {
   await withSecret(wire);
-  await erase(wire, "t", [2]);
-  await wire.restart(() => {
-    for (const path of pathsIn(wire.folder, /erased\.json/)) damage(path, 20);
-    return Promise.resolve();
-  });
+  await wire.restart(() => Deno.remove(logsOf(wire).at(-1)!));
   await until(async () => (await wire.fetch("t", 0)).errorCode === ErrorCode.KAFKA_STORAGE_ERROR, "the partition");
   assert.match((await tryErase(wire, "t", [0])).errorMessage!, /offline/);
   assert.match((await tryErase(wire, "__consumer_offsets", [0])).errorMessage!, /internal/);

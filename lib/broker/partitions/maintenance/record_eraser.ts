@@ -13,7 +13,7 @@ import type { LogMaintenance } from "./log_maintenance.ts";
 
 /** The pause before an interrupted rewrite is tried again, and before a failed one may be. */
 const RETRY_MS = 200;
-const FAILURE_PAUSE_MS = 2000;
+const FAILURE_PAUSE_MS = 400;
 
 export interface ErasureOrder {
   readonly offsets: readonly number[];

@@ -72,7 +72,9 @@ export class Hazards {
     const chosen = random.pick(names);
     const share = random.pick([0, 0, 0.5]);
     for (const name of names.filter((name) => name === chosen || random.chance(share))) {
-      this.#harm(name, random.pick(["remove", "remove", "empty", "shorten", "flip"] as const));
+      // Without any trace of its list, nothing tells a leader that records were erased.
+      const removals = name === `${ERASED_NAME}.copy` ? [] : ["remove", "remove"] as const;
+      this.#harm(name, random.pick([...removals, "empty", "shorten", "flip"] as const));
     }
   }
 
