@@ -1,6 +1,6 @@
 /** What the volume does to the partition's files, and the copies that an operator puts back. */
 
-import { segmentFileName, SIDE_FILES, stemOfFile } from "../../../../../lib/partition_state.ts";
+import { ERASED_NAME, segmentFileName, SIDE_FILES, stemOfFile } from "../../../../../lib/partition_state.ts";
 import { type Change, type Evidence, LOSS_NAME } from "./evidence.ts";
 import type { ReadFault } from "./failing_disk.ts";
 import { mustKeep, Violation } from "./model.ts";
