@@ -78,10 +78,14 @@ export async function snapshotSchedule(client: ClusterClient) {
   };
 }
 
+/** Returns the deleted topics and the clones, each with the topics that its records come from. */
+export async function listKeptTopics(client: ClusterClient): Promise<ValueOf<typeof listDeletedTopicsResponse>> {
+  return requireSuccess("deleted topics", await client.any(listDeletedTopicsRequest, listDeletedTopicsResponse, {}));
+}
+
 /** Returns the topics that can be undeleted, oldest first. */
 export async function listDeletedTopics(client: ClusterClient) {
-  return requireSuccess("deleted topics", await client.any(listDeletedTopicsRequest, listDeletedTopicsResponse, {}))
-    .topics;
+  return (await listKeptTopics(client)).topics.map(({ origins: _, ...topic }) => topic);
 }
 
 export function deletedTopicLines(all: Awaited<ReturnType<typeof listDeletedTopics>>): string[] {

@@ -28,6 +28,8 @@ export const topicDefinition = z.object({
   partitionCount: z.int().positive(),
   replicationFactor: z.int().positive(),
   config: z.record(z.string(), z.unknown()),
+  /** See `StoredTopic`. */
+  origins: z.array(z.string()).readonly().optional(),
 });
 export type TopicDefinition = z.infer<typeof topicDefinition>;
 

@@ -1,7 +1,7 @@
 /**
  * The folders and files of topics on the volume:
  *
- *     DATA/<topic>/.topic-id.json     {"topicId": "<uuid>"}, "replicationFactor" if it is above 1, and "hasConfig"
+ *     DATA/<topic>/.topic-id.json     {"topicId": "<uuid>"}, "replicationFactor" if it is above 1, "origins", "hasConfig"
  *     DATA/<topic>/.config.json       the topic's overrides; may be missing unless "hasConfig"
  *     DATA/<topic>/.*.json.copy       copies of those two
  *     DATA/<topic>/.deleting          the topic is deleted, but open files keep its folder from being renamed
@@ -30,6 +30,8 @@ export interface StoredTopic {
   readonly topicId: string;
   /** The factor at creation; 1 if absent. */
   readonly replicationFactor?: number | undefined;
+  /** The names of the topics that its records were cloned from, also through other clones. */
+  readonly origins?: readonly string[] | undefined;
   /** The content of its `.config.json`; null if that and its copy are damaged, and absent if they do not exist. */
   readonly config?: StoredConfig | null;
   /** Whether the topic's `.config.json` was ever written. */
@@ -61,6 +63,7 @@ export const SCANNED_AT_ONCE = 64;
 const idSchema = z.object({
   topicId: z.string().regex(UUID),
   replicationFactor: z.int().positive().optional(),
+  origins: z.array(z.string()).readonly().optional(),
   hasConfig: z.boolean().optional(),
 });
 
@@ -119,10 +122,15 @@ export async function writeTopicFiles(disk: Disk, folder: string, topic: TopicPr
 export function topicFiles(
   disk: Disk,
   folder: string,
-  { topicId, replicationFactor = 1, config }: TopicProperties,
+  { topicId, replicationFactor = 1, origins, config }: TopicProperties,
 ): ReturnType<JsonFile<unknown>["replacements"]> {
   const hasConfig = Object.keys(config ?? {}).length > 0;
-  const id = { topicId, ...replicationFactor > 1 && { replicationFactor }, ...hasConfig && { hasConfig } };
+  const id = {
+    topicId,
+    ...replicationFactor > 1 && { replicationFactor },
+    ...origins && { origins },
+    ...hasConfig && { hasConfig },
+  };
   return [
     ...idFile(disk, folder).replacements(id),
     ...hasConfig ? configFile(disk, folder).replacements(config!) : [],

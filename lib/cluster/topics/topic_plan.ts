@@ -42,6 +42,8 @@ export interface TopicPlan {
   readonly replicationFactor: number;
   readonly overrides: TopicOverrides;
   readonly leaders: ManualLeaders;
+  /** See `StoredTopic`. */
+  readonly origins?: readonly string[] | undefined;
   /** For a topic that does not begin empty. */
   readonly content?: TopicContent & {
     /** The id of a topic of that name, which is deleted in the same change, so that no client creates it in between. */

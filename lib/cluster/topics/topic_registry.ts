@@ -63,6 +63,8 @@ export interface Topic {
   readonly partitionCount: number;
   /** The factor at creation; 1 if absent. The assignment has the current replica lists. */
   readonly replicationFactor?: number | undefined;
+  /** See {@link StoredTopic.origins}. */
+  readonly origins?: readonly string[] | undefined;
   readonly overrides: TopicOverrides;
   /** The values in effect: overrides over the broker's defaults. */
   readonly settings: TopicSettingValues;
@@ -460,13 +462,13 @@ export class Topics {
 
   /** Writes a new topic, unless another broker takes its name first. */
   async #write(plan: TopicPlan, leftMs: () => number): Promise<Topic | Refusal> {
-    const { name, partitionCount, replicationFactor, overrides, content } = plan;
+    const { name, partitionCount, replicationFactor, origins, overrides, content } = plan;
     if (leftMs() <= 0) throw new ChangeTimeoutError(name);
     const noRoom = this.#refusalIfFull();
     if (noRoom !== null) return noRoom;
     const config = overridesToJson(overrides);
     const partitions = range(0, partitionCount);
-    const stored = { name, topicId: this.newId(), replicationFactor, config, partitions };
+    const stored = { name, topicId: this.newId(), replicationFactor, origins, config, partitions };
     const publishOnce = (publish: (fence: ChangeFence) => Promise<void>) =>
       this.#exclusively(name, leftMs(), async (fence) => {
         if (content?.replaces !== undefined) {
@@ -659,7 +661,10 @@ export class Topics {
   }
 
   #snapshotOf(
-    { name, topicId, replicationFactor = 1 }: Pick<Topic, "name" | "topicId" | "replicationFactor">,
+    { name, topicId, replicationFactor = 1, origins }: Pick<
+      Topic,
+      "name" | "topicId" | "replicationFactor" | "origins"
+    >,
     partitionCount: number,
     overrides: TopicOverrides,
   ): Topic {
@@ -667,7 +672,7 @@ export class Topics {
     const settings = overrides.size > 0
       ? effectiveSettings(overrides, config)
       : this.#defaults ??= effectiveSettings(overrides, config);
-    return { name, topicId, partitionCount, replicationFactor, overrides, settings };
+    return { name, topicId, partitionCount, replicationFactor, ...origins && { origins }, overrides, settings };
   }
 
   #put(topic: Topic): void {
@@ -722,9 +727,16 @@ export class Topics {
 }
 
 export function definitionOf(
-  { name, topicId, partitionCount, replicationFactor = 1, overrides }: Topic,
+  { name, topicId, partitionCount, replicationFactor = 1, origins, overrides }: Topic,
 ): TopicDefinition {
-  return { name, topicId, partitionCount, replicationFactor, config: overridesToJson(overrides) };
+  return {
+    name,
+    topicId,
+    partitionCount,
+    replicationFactor,
+    config: overridesToJson(overrides),
+    ...origins && { origins },
+  };
 }
 
 /** Returns a text that differs whenever a topic's partition count or overrides do. */

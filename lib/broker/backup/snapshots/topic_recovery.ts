@@ -54,7 +54,8 @@ export interface Installation extends Pick<TopicContent, "folders"> {
     ending: Pick<DetachOptions, "epochAfter" | "nowMs">,
   ): Promise<readonly string[]>;
   readonly name: string;
-  readonly topic: Omit<TopicDefinition, "name" | "topicId">;
+  /** `name` is that of the source, unless that is in another cluster. */
+  readonly topic: Omit<TopicDefinition, "name" | "topicId"> & { readonly name?: string };
   /** The ID of the topic whose segments these are, if the backup may know that topic. */
   readonly sourceId?: string;
   /** The name of that topic, and the folder with the cluster files of its backup. Its erased records stay erased. */
@@ -300,7 +301,7 @@ export class TopicRecovery {
 
     const installation: Installation = {
       name: params.newName,
-      topic: { ...definition, partitionCount: partitions.length },
+      topic: { ...definition, partitionCount: partitions.length, origins: past.definition.origins },
       sourceId: past.definition.topicId,
       erasedFrom: past.definition,
       configs: params.configs,
@@ -412,7 +413,8 @@ export class TopicRecovery {
         await installation.beforeCommit?.(topicId);
       },
     };
-    const plan = () => ({ ...this.#plan(name, replaces), partitionCount, replicationFactor, content });
+    const origins = originsOf(installation);
+    const plan = () => ({ ...this.#plan(name, replaces), partitionCount, replicationFactor, origins, content });
     const created = await topics.create(name, plan, INSTALL_MS);
     if (isRefusal(created)) throw new KafkaError(created.errorCode, created.message);
     if (replaces) {
@@ -479,6 +481,12 @@ function offsetsWithin({ offsets, partitions }: PastTopic, later: readonly Group
   return latestOf([...offsets, ...later])
     .filter(({ partition }) => partition in partitions)
     .map((one) => ({ ...one, offset: Math.min(Number(one.offset), partitions[one.partition].endOffset) }));
+}
+
+/** The receipt of an erasure finds clones by these names. IDs would not do, since a restore changes them. */
+function originsOf({ name, topic }: Installation): string[] | undefined {
+  const origins = [...new Set([...topic.origins ?? [], topic.name ?? name])].filter((origin) => origin !== name);
+  return origins.length > 0 ? origins : undefined;
 }
 
 function isMeant({ topic, topicId }: Pick<UndeleteOrder, "topic" | "topicId">, deleted: DeletedTopic): boolean {
