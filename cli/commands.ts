@@ -14,6 +14,7 @@ import {
 } from "./admin/cluster.ts";
 import { configsCommand } from "./admin/configs.ts";
 import { deleteRecordsCommand } from "./admin/delete_records.ts";
+import { eraseCommand } from "./admin/erase.ts";
 import { groupsCommand } from "./admin/groups.ts";
 import { importStrimziCommand } from "./admin/import_strimzi.ts";
 import { quotasCommand } from "./admin/quotas.ts";
@@ -54,6 +55,7 @@ const OVERVIEW: Record<string, [create: CreateCommand, summary: string][]> = {
     [configsCommand, "Show and change settings."],
     [transactionsCommand, "List and abort transactions."],
     [deleteRecordsCommand, "Delete the records before an offset."],
+    [eraseCommand, "Erase single records for good."],
   ],
   "Access:": [
     [usersCommand, "Manage users and their passwords."],

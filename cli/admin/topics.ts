@@ -60,6 +60,7 @@ export function topicsCommand(context: CommandContext) {
           "--purge",
           "free the space now, including that of earlier deleted topics with this name; this cannot be undone",
         )
+        .option("--id <ID>", "with --purge: only the deleted topic with this ID; a live topic of that name stays")
         .option("--yes", "do not ask for confirmation")
         .action(async (topics, options) => {
           const { deleteTopics } = await import("./actions/topics_actions.ts");

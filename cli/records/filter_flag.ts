@@ -11,6 +11,19 @@ import type { Terminal } from "../terminal.ts";
 import { printInstant } from "./position.ts";
 import { problemText } from "./schemas.ts";
 
+/** Says on the terminal how it has understood each time. @throws {UsageError} */
+export function parseFilter(expression: string, terminal: Terminal): RecordFilter {
+  const timeOf = (text: string) => {
+    const timeMs = parseInstant(text, Date.now());
+    return Number.isNaN(timeMs) ? NaN : printInstant(terminal, JSON.stringify(text), timeMs);
+  };
+  try {
+    return expressionFilter(expression, timeOf);
+  } catch (error) {
+    throw new UsageError([`--filter: ${(error as Error).message}`]);
+  }
+}
+
 /** Matches records, and reports those that it leaves out without having understood them. */
 export class FilterFlag {
   readonly #isMatch: RecordFilter;
@@ -21,15 +34,7 @@ export class FilterFlag {
    * @throws {UsageError}
    */
   constructor(expression: string, private readonly terminal: Terminal, private readonly isStrict: boolean) {
-    const timeOf = (text: string) => {
-      const timeMs = parseInstant(text, Date.now());
-      return Number.isNaN(timeMs) ? NaN : printInstant(terminal, JSON.stringify(text), timeMs);
-    };
-    try {
-      this.#isMatch = expressionFilter(expression, timeOf);
-    } catch (error) {
-      throw new UsageError([`--filter: ${(error as Error).message}`]);
-    }
+    this.#isMatch = parseFilter(expression, terminal);
   }
 
   /** @throws {CommandFailure} */

@@ -4,6 +4,7 @@ import {
   planTopicAlteration,
   planTopicCreation,
   planTopicDeletion,
+  planTopicPurge,
   type TopicCreation,
 } from "../../../lib/admin/operations/changes/topics.ts";
 import { describeConfigs, ResourceType } from "../../../lib/admin/operations/configs.ts";
@@ -13,6 +14,7 @@ import { type TopicUsage, topicUsage } from "../../../lib/admin/operations/topic
 import { UsageError } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
 import { sizeText, table } from "../../../lib/base/text_table.ts";
+import { ZERO_UUID } from "../../../lib/protocol/schema.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { type ConnectedOptions, printResult, withCluster } from "../cluster_options.ts";
 import { perform } from "../perform.ts";
@@ -125,7 +127,22 @@ export function alter(
 export function deleteTopics(
   context: CommandContext,
   topics: string[],
-  options: ConnectedOptions & { readonly ifExists?: true; readonly purge?: true; readonly yes?: true },
+  options: ConnectedOptions & {
+    readonly ifExists?: true;
+    readonly purge?: true;
+    readonly id?: string;
+    readonly yes?: true;
+  },
 ): Promise<void> {
+  if (options.id !== undefined) {
+    if (!options.purge || topics.length > 1) throw new UsageError(["--id: needs --purge, and one topic"]);
+    // The ID of all zeros would mean every deleted topic of that name.
+    if (!/^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/.test(options.id) || options.id === ZERO_UUID) {
+      throw new UsageError([
+        `--id: ${JSON.stringify(options.id)} is not accepted, expected an ID from kaas topics deleted`,
+      ]);
+    }
+    return perform(context, options, planTopicPurge, { topic: topics[0], topicId: options.id });
+  }
   return perform(context, options, planTopicDeletion, { topics, ifExists: options.ifExists, purges: options.purge });
 }

@@ -56,6 +56,12 @@ export interface Changes {
   deleteTopic: { topic: string };
   /** The offset -1 is the end. */
   deleteRecords: { cuts: (TopicPartition & { offset: number })[] };
+  /** A target without offsets is searched from `start` on. A preview pins the offsets, and what it could not decode. */
+  eraseRecords: {
+    targets: (TopicPartition & { topicId?: string | undefined; offsets?: number[]; start?: number })[];
+    search?: Pick<Search, "filter" | "filterIn" | "timeZone" | "nowMs">;
+    undecoded?: { count: number; first: string } | null;
+  };
   undeleteTopic: {
     topic: string;
     topicId: string;

@@ -87,6 +87,11 @@ const ROWS = {
     // Rates change by themselves.
     return { ...row, state: async () => JSON.stringify(await row.state()).replace(/(?<=PerSecond":)[^,}]+/g, "0") };
   },
+  "erase": async (sites) => {
+    const wire = await withTopic(sites);
+    const row = online(wire, "erase t:0 --offset 1", /t\/0: 1 record \(offset 1\)/, "topics list");
+    return { ...row, state: () => startCommand(`127.0.0.1:${wire.port}`, "consume t -f %o,").output() };
+  },
   "users list": KEEPS,
   "users create": KEEPS,
   "users set-password": NAMED,

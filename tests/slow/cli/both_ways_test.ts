@@ -82,6 +82,13 @@ const STEPS = [
     cuts(10),
     /LOG START.*snapshots may still have/s,
   ],
+  ["erase t:0 --offset 100 --yes", "eraseRecords", {
+    targets: [{ ...t, partition: 0, offsets: [100] }],
+  }, /t\/0 ends at 100.*nothing was erased/],
+  ["erase t --filter offset==12 --yes", "eraseRecords", {
+    targets: [0, 1].map((partition) => ({ ...t, partition })),
+    search: { filter: "offset==12", filterIn: "expression" },
+  }, /Erased 2 records.*kaas snapshots delete/s],
   [(file) => `delete-records --from-file ${file} --yes`, "deleteRecords", {
     cuts: ["t", "c"].map((topic) => ({ topic, partition: 0, offset: -1 })),
   }, /t +0 +100.*c\/0: the topic's cleanup.policy lacks delete/s],

@@ -11,8 +11,10 @@ import { keysOf } from "../../../network/client/leaders.ts";
 import { findOffsets, LATEST } from "../../../network/client/offsets.ts";
 import { partitionKey } from "../../../partition_state.ts";
 import { deleteRecordsRequest, deleteRecordsResponse } from "../../../protocol/messages/delete_records.ts";
+import { brokersWithoutErasure, erase } from "../erasure.ts";
 import { existingTopics } from "../partitions.ts";
-import { type Plan, shortList } from "./plan.ts";
+import { cutFileLines } from "./erasure_receipt.ts";
+import { type Plan, type Progress, shortList } from "./plan.ts";
 import { remainingCopies } from "./remaining_copies.ts";
 
 /** The first offset of a partition to keep; {@link LATEST} keeps nothing. */
@@ -48,16 +50,46 @@ export async function planRecordDeletion(client: ClusterClient, params: RecordDe
     },
     pinned: { cuts: pinned },
     basis: topics.map(({ topicId }) => topicId),
-    async run() {
+    async run(progress) {
       const { done, failures } = await deleteRecords(client, cuts);
+      const removal = await removeBytes(client, done, progress);
       const rows = done.map(({ topic, partition, logStartOffset }) => [topic, partition, logStartOffset]);
       return {
         result: done,
         lines: done.length === 0 ? [] : tableLines(["TOPIC", "#PARTITION", "#LOG START"], rows),
-        warnings: await remainingCopies(client, done.map(({ topic }) => topic)),
-        failures: unreached ? [unreached.message, ...failures] : failures,
+        warnings: [...removal.warnings, ...await remainingCopies(client, done.map(({ topic }) => topic), removal)],
+        failures: [...unreached ? [unreached.message] : [], ...failures, ...removal.failures],
       };
     },
+  };
+}
+
+/** Kafka's DeleteRecords only moves the start of the log, and leaves the bytes in the segment that has that start. */
+async function removeBytes(
+  client: ClusterClient,
+  keys: readonly TopicPartition[],
+  progress: Progress,
+): Promise<{ areBytesGone: boolean; warnings: string[]; failures: string[] }> {
+  if (keys.length === 0) return { areBytesGone: false, warnings: [], failures: [] };
+  const unfinished = (reasons: readonly string[]) => [
+    ...shortList(reasons),
+    "the records are deleted, but their bytes may remain: repeat the deletion",
+  ];
+  const older = await brokersWithoutErasure(client).catch((error: Error) => error);
+  if (older instanceof Error) return { areBytesGone: false, warnings: [], failures: unfinished([older.message]) };
+  if (older.length > 0) {
+    const warning = `The bytes stay until their whole segment is deleted: broker ${
+      older.join(", ")
+    } cannot erase them.`;
+    return { areBytesGone: false, warnings: [warning], failures: [] };
+  }
+  const orders = keys.map(({ topic, partition }) => ({ topic, partition, offsets: [], includesDeleted: true }));
+  const { erased, failures } = await erase(client, client.leaders(), orders, progress);
+  const areBytesGone = failures.length === 0;
+  return {
+    areBytesGone,
+    warnings: cutFileLines(erased, "was removed"),
+    failures: areBytesGone ? [] : unfinished(failures),
   };
 }
 

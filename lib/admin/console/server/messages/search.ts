@@ -138,7 +138,10 @@ async function scopeOf({ leaders }: Source, { topic, partition, from, at, after 
   return { scope, heldBack };
 }
 
-function filterOf({ filter, filterIn, timeZone }: Search, nowMs: number): RecordFilter {
+export function filterOf(
+  { filter, filterIn, timeZone }: Pick<Search, "filter" | "filterIn" | "timeZone">,
+  nowMs: number,
+): RecordFilter {
   if (filter === "") return () => true;
   if (filterIn !== "expression") return textFilter(filter, filterIn);
   return expressionFilter(filter, (text) => parseInstant(text, nowMs, timeZone));

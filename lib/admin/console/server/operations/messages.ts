@@ -5,13 +5,14 @@ import { systemClock, systemRandom } from "../../../../base/clock.ts";
 import { CommandFailure } from "../../../../base/command_errors.ts";
 import type { ClusterClient } from "../../../../network/client/cluster_client.ts";
 import { RecordWriter } from "../../../../network/client/record_writer.ts";
+import { planErasure } from "../../../operations/changes/erasure.ts";
 import { existingTopics } from "../../../operations/partitions.ts";
 import { schemaMarker } from "../../../records/line_schemas.ts";
 import { Placement } from "../../../records/placement.ts";
 import { RegistryClient } from "../../../schemas/client.ts";
 import { RecordDecoder } from "../../../schemas/record_decoder.ts";
 import type { ConsoleUser } from "../console_user.ts";
-import { readMessage, searchStep, type Source } from "../messages/search.ts";
+import { filterOf, readMessage, searchStep, type Source } from "../messages/search.ts";
 import { change, index, list, offset, query, text, topicPartition } from "./operation.ts";
 
 const ranges = list(z.object({ partition: index, start: offset, end: offset }))
@@ -37,6 +38,20 @@ const record = {
   key: z.string().nullable(),
   value: z.string().nullable(),
   headers: list(z.tuple([text, z.string()])),
+};
+const erasure = {
+  targets: list(
+    z.object({
+      ...topicPartition,
+      topicId: text.optional(),
+      offsets: list(offset).optional(),
+      start: offset.optional(),
+    }),
+  ).refine(({ length }) => length > 0),
+  // An empty filter would match every record.
+  search: z.object({ ...search, filter: search.filter.min(1) })
+    .pick({ filter: true, filterIn: true, timeZone: true, nowMs: true }).optional(),
+  undecoded: z.object({ count: offset, first: text }).nullable().optional(),
 };
 const EXTERNAL_REGISTRY_MS = 3000;
 
@@ -72,6 +87,15 @@ export const messages = {
     { ...topicPartition, offset, isDownload: search.isDownload },
     (input, client, consoleUser) => readMessage(sourceOf(client, consoleUser), input),
   ),
+  eraseRecords: change(erasure, ({ search, ...params }, client, consoleUser) =>
+    planErasure(
+      client,
+      params,
+      search && {
+        isMatch: filterOf(search, search.nowMs ?? systemClock.wallMs()),
+        decoder: sourceOf(client, consoleUser).decoder,
+      },
+    )),
   produce: change(record, ({ topic, headers, ...content }, client) => ({
     subject: `topic ${topic}`,
     loss: null,

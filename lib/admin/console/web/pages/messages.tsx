@@ -4,6 +4,7 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import type { Message, Search } from "../../api.ts";
 import { type Download, saveMessages } from "../message_files.ts";
 import { link } from "../navigation.ts";
+import { Action } from "../parts/action.tsx";
 import { Choice, Field, Form } from "../parts/forms.tsx";
 import { Badge, Problem } from "../parts/layout.tsx";
 import { MessageDialog, Preview } from "../parts/message.tsx";
@@ -80,6 +81,7 @@ export function Messages({ topic, partitionCount }: { topic: string; partitionCo
         <div class="row quiet">
           {isRunning && <button type="button" onClick={stop}>Stop</button>}
           <Downloads search={wanted} found={found} say={setDownloadNotes} />
+          <EraseMatches search={wanted} found={found} />
         </div>
       </div>
       {wanted.timeZone !== timeZone && <p class="muted">Times in the filter are in {wanted.timeZone}.</p>}
@@ -134,7 +136,9 @@ export function Messages({ topic, partitionCount }: { topic: string; partitionCo
           Load more
         </button>
       )}
-      {opened && <MessageDialog topic={topic} messages={listed} opened={opened} open={setOpened} />}
+      {opened && (
+        <MessageDialog topic={topic} topicId={found.topicId} messages={listed} opened={opened} open={setOpened} />
+      )}
     </>
   );
 }
@@ -186,6 +190,28 @@ function Downloads({ search, found, say }: { search: Search; found: Found; say(n
       {button("Download", "JSON")}
       {button("Export CSV", "CSV")}
     </>
+  );
+}
+
+/** Offered also if nothing is listed: the list leaves out aborted and open transactions. */
+function EraseMatches({ search, found: { scope, topicId, nowMs } }: { search: Search; found: Found }) {
+  const { topic, filter, filterIn, timeZone, from } = search;
+  if (filter === "" || scope === undefined || from === "live") return null;
+  const targets = scope.map(({ partition, start }) => ({ topic, topicId, partition, start }));
+  return (
+    <Action
+      label="Erase matches"
+      submit="Erase"
+      isDangerous
+      needs={{ operation: "Delete", type: "topic", name: topic }}
+      name="eraseRecords"
+      input={() => ({ targets, search: { filter, filterIn, timeZone, nowMs } })}
+      typedName={topic}
+    >
+      <p>
+        This searches to the end of the topic, also in aborted and open transactions, so it may find more than the list.
+      </p>
+    </Action>
   );
 }
 

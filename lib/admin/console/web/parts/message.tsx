@@ -7,6 +7,7 @@ import { consumeLine, produceLine } from "../kcat.ts";
 import { useAccount } from "../navigation.ts";
 import { query, type QueryResult } from "../server.ts";
 import { bytes, dateTime } from "../words.ts";
+import { Action } from "./action.tsx";
 import { Dialog } from "./forms.tsx";
 import { Badge, Loaded } from "./layout.tsx";
 import { Table } from "./table.tsx";
@@ -129,8 +130,9 @@ function PayloadView({ title, payload, file }: { title: string; payload: Payload
 }
 
 /** Shows `opened`, and steps to its neighbours in `messages`. `open(null)` closes it. */
-export function MessageDialog({ topic, messages, opened, open }: {
+export function MessageDialog({ topic, topicId, messages, opened, open }: {
   topic: string;
+  topicId: string | undefined;
   messages: Message[];
   opened: Message;
   open(message: Message | null): void;
@@ -150,7 +152,19 @@ export function MessageDialog({ topic, messages, opened, open }: {
     <Dialog title={title} isWide onClose={() => open(null)}>
       <div class="heading small">
         <p class="muted">{dateTime(opened.timestamp)}</p>
-        <div class="row">{step("Previous", messages[at - 1])}{step("Next", at < 0 ? undefined : messages[at + 1])}</div>
+        <div class="row">
+          {step("Previous", messages[at - 1])}
+          {step("Next", at < 0 ? undefined : messages[at + 1])}
+          <Action
+            label="Erase"
+            subject={title}
+            isDangerous
+            needs={{ operation: "Delete", type: "topic", name: topic }}
+            name="eraseRecords"
+            input={() => ({ targets: [{ topic, topicId, partition: opened.partition, offsets: [opened.offset] }] })}
+            onDone={() => open(null)}
+          />
+        </div>
       </div>
       <MessageView key={title} topic={topic} listed={opened} />
     </Dialog>

@@ -1,0 +1,143 @@
+/** Erases single records for good. A filter stays in this process: the brokers get only offsets. */
+
+import { CommandFailure } from "../../../base/command_errors.ts";
+import { counted } from "../../../base/counted.ts";
+import type { TopicPartition } from "../../../base/topic_partition.ts";
+import type { ClusterClient } from "../../../network/client/cluster_client.ts";
+import type { Leaders } from "../../../network/client/leaders.ts";
+import { LATEST, offsetsAt } from "../../../network/client/offsets.ts";
+import { partitionKey } from "../../../partition_state.ts";
+import { matchingOffsets, type RecordSearch, type Undecoded } from "../../records/matching_offsets.ts";
+import { brokersWithoutErasure, erase, type Erased, type EraseOrder, joined, tryErasure } from "../erasure.ts";
+import { existingTopics } from "../partitions.ts";
+import { cutFileLines, offsetRanges, receiptLines, recordCount } from "./erasure_receipt.ts";
+import { type Loss, type Plan, shortList } from "./plan.ts";
+import { findCopies } from "./remaining_copies.ts";
+
+export interface ErasureTarget extends TopicPartition {
+  /** Offsets mean nothing in another topic of the same name. */
+  readonly topicId?: string | undefined;
+  /** Without them, the partition is searched. */
+  readonly offsets?: readonly number[] | undefined;
+  /** Where that search begins. Default: at the start of the log. */
+  readonly start?: number | undefined;
+}
+
+export interface Erasure {
+  readonly targets: readonly ErasureTarget[];
+  /** What the search that has found the offsets could not read. */
+  readonly undecoded?: Undecoded | null | undefined;
+}
+
+/** Erases nothing if one partition refuses. The offsets are pinned, so a confirmation does not search again. */
+export async function planErasure(
+  client: ClusterClient,
+  params: Erasure,
+  search?: RecordSearch,
+): Promise<Plan<Erasure>> {
+  await refuseOlderBrokers(client);
+  const topicIds = await currentTopicIds(client, params.targets);
+  const leaders = client.leaders();
+  const { orders, undecoded } = await ordersOf(leaders, params, search);
+  const doomed = await validated(leaders, orders);
+  const targets = orders.map((order) => ({ ...order, topicId: topicIds.get(order.topic) }));
+  const topics = [...topicIds.keys()];
+  const unsearched = undecoded === null ? [] : [
+    `the search is incomplete: ${counted(undecoded.count, "record")} could not be decoded, and may match ` +
+    `(${undecoded.first})`,
+  ];
+  return {
+    subject: `topic ${shortList(topics).join(", ")}`,
+    loss: lossOf(orders, doomed),
+    effects: unsearched.map((text) => `Note that ${text}.`),
+    pinned: { targets, undecoded },
+    basis: [...topicIds.values()],
+    async run(progress) {
+      await currentTopicIds(client, targets);
+      // Also the partitions without offsets: a search no longer finds the records of an interrupted erasure.
+      const { erased, failures } = await erase(client, leaders, orders, progress);
+      const planned = new Map(doomed.map((one) => [partitionKey(one), one]));
+      const receipt = {
+        isComplete: failures.length === 0 && undecoded === null,
+        undecodedRecords: undecoded?.count ?? 0,
+        partitions: erased.map((one) => joined(one, planned.get(partitionKey(one))))
+          .filter(({ offsets, cutFiles }) => offsets.length + cutFiles.length > 0),
+        ...await findCopies(client, topics, { areBytesGone: failures.length === 0 }),
+      };
+      const unfinished = failures.length === 0 ? [] : ["the erasure is not finished: repeat it"];
+      return {
+        result: receipt,
+        lines: receiptLines(receipt),
+        failures: [...shortList([...new Set(failures)]), ...unfinished, ...unsearched],
+      };
+    },
+  };
+}
+
+async function refuseOlderBrokers(client: ClusterClient): Promise<void> {
+  const nodeIds = await brokersWithoutErasure(client);
+  if (nodeIds.length === 0) return;
+  throw new CommandFailure(
+    `broker ${nodeIds.join(", ")} is an older kaas, or no kaas, and would serve erased records again; ` +
+      "upgrade all brokers first",
+  );
+}
+
+/** Returns the IDs by name. @throws {CommandFailure} if a target has another */
+async function currentTopicIds(client: ClusterClient, targets: readonly ErasureTarget[]): Promise<Map<string, string>> {
+  const topics = await existingTopics(client, [...new Set(targets.map(({ topic }) => topic))]);
+  const ids = new Map(topics.map(({ name, topicId }) => [name!, topicId]));
+  const replaced = targets.find(({ topic, topicId = ids.get(topic) }) => topicId !== ids.get(topic));
+  if (replaced === undefined) return ids;
+  throw new CommandFailure(`topic ${replaced.topic} has been replaced by another with this name; nothing was erased`);
+}
+
+async function ordersOf(
+  leaders: Leaders,
+  { targets, undecoded = null }: Erasure,
+  search: RecordSearch | undefined,
+): Promise<{ orders: EraseOrder[]; undecoded: Undecoded | null }> {
+  if (new Set(targets.map(partitionKey)).size < targets.length) throw new CommandFailure("a partition is named twice");
+  const given = targets.map(({ topic, partition, offsets = [] }) => ({ topic, partition, offsets }));
+  // A refusal should not have to wait for the end of a long search.
+  await validated(leaders, given.map((order) => ({ ...order, offsets: [] })));
+  await refuseBeyondEnd(leaders, given.filter(({ offsets }) => offsets.length > 0));
+  const open = targets.filter(({ offsets }) => offsets === undefined);
+  if (open.length === 0) return { orders: given, undecoded };
+  if (search === undefined) throw new CommandFailure("give offsets or a filter");
+  const found = await matchingOffsets(leaders, open, search);
+  const orders = given.map((order) => ({ ...order, offsets: found.offsets.get(partitionKey(order)) ?? order.offsets }));
+  return { orders, undecoded: found.undecoded };
+}
+
+async function refuseBeyondEnd(leaders: Leaders, orders: readonly EraseOrder[]): Promise<void> {
+  for (const [at, end] of (await offsetsAt(leaders, orders, LATEST)).entries()) {
+    const beyond = orders[at].offsets.find((offset) => offset >= end);
+    if (beyond === undefined) continue;
+    const key = partitionKey(orders[at]);
+    throw new CommandFailure(`${key} ends at ${end}, so offset ${beyond} is not in the log; nothing was erased`);
+  }
+}
+
+async function validated(leaders: Leaders, orders: readonly EraseOrder[]): Promise<Erased[]> {
+  const { erased, failures } = await tryErasure(leaders, orders);
+  if (failures.length === 0) return erased;
+  throw new CommandFailure(`${shortList([...new Set(failures)], 3).join("; ")}; nothing was erased`);
+}
+
+/** @param doomed what would go, for each of `orders` */
+function lossOf(orders: readonly EraseOrder[], doomed: readonly Erased[]): Loss | null {
+  const records = doomed.flatMap((one, at) => {
+    if (one.offsets.length === 0) return [];
+    const older = new Set(one.offsets).difference(new Set(orders[at].offsets)).size;
+    const offsets = shortList(offsetRanges(one.offsets)).join(", ");
+    const why = older === 0 ? "" : `, with ${counted(older, "older record")} of the same keys`;
+    return `${partitionKey(one)}: ${counted(one.offsets.length, "record")}${why} (offset ${offsets})`;
+  });
+  const files = cutFileLines(doomed, "is removed");
+  if (records.length + files.length === 0) return null;
+  return {
+    question: `Permanently erase ${counted(recordCount(doomed), "record")}?`,
+    effects: [...records, ...files, "No snapshot or backup can bring erased records back."],
+  };
+}
