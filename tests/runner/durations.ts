@@ -88,7 +88,7 @@ export const CI_FILES: Readonly<Record<string, number>> = {
   "tests/slow/backup/standby_test.ts": 69,
   "tests/slow/cli/check_volume_test.ts": 29,
   "tests/slow/cli/mounts_test.ts": 12,
-  "tests/slow/cli/erase_test.ts": 15,
+  "tests/slow/cli/erase_test.ts": 20,
   "tests/slow/cluster/folder_moves_test.ts": 30,
   "tests/slow/cluster/quotas_test.ts": 6,
   "tests/slow/cluster/real_sites_test.ts": 40,

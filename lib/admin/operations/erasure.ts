@@ -2,12 +2,11 @@
 
 import { retry } from "../../base/async/retry.ts";
 import { sleep, systemClock } from "../../base/clock.ts";
-import { counted } from "../../base/counted.ts";
 import { ErrorCode, isRetriable } from "../../base/errors.ts";
 import type { TopicPartition } from "../../base/topic_partition.ts";
 import { BrokerRefusal } from "../../network/client/broker_refusal.ts";
 import { type ClusterClient, isMoving } from "../../network/client/cluster_client.ts";
-import { CLIENT_BACKOFF, type Leaders, type PartitionResponse } from "../../network/client/leaders.ts";
+import { CLIENT_BACKOFF, type Leaders } from "../../network/client/leaders.ts";
 import { partitionKey } from "../../partition_state.ts";
 import {
   eraseRecordsRequest,
@@ -34,8 +33,8 @@ export interface Erased extends TopicPartition {
 }
 
 interface Answers {
-  readonly erased: Map<EraseOrder, Erased>;
-  readonly done: Set<EraseOrder>;
+  /** The partitions that are done, in the order of the requests. */
+  readonly erased: Erased[];
   readonly failures: string[];
 }
 
@@ -48,38 +47,23 @@ export async function brokersWithoutErasure(client: ClusterClient): Promise<numb
   return nodeIds;
 }
 
-/** Changes nothing. Returns what would go, in the order of `orders`, or why not. */
-export async function tryErasure(
-  leaders: Leaders,
-  orders: readonly EraseOrder[],
-): Promise<{ erased: Erased[]; failures: string[] }> {
-  const answers: Answers = { erased: new Map(), done: new Set(), failures: [] };
-  await askLeaders(leaders, orders, true, answers);
-  return { erased: orders.flatMap((order) => answers.erased.get(order) ?? []), failures: answers.failures };
+/** Changes nothing. Returns what would go, or why not. */
+export function tryErasure(leaders: Leaders, orders: readonly EraseOrder[]): Promise<Answers> {
+  return askLeaders(leaders, orders, true, () => {});
 }
 
-/**
- * Erases, and waits until no live file has the bytes. A partition that fails does not stop the others.
- * @returns the partitions whose leaders have accepted the order. Their bytes are gone only if there are no failures.
- */
+/** Erases, and waits until no live file has the bytes. That holds only if there are no failures. */
 export async function erase(
   client: ClusterClient,
   leaders: Leaders,
   orders: readonly EraseOrder[],
   progress: Progress,
-): Promise<{ erased: Erased[]; failures: string[] }> {
-  const answers: Answers = { erased: new Map(), done: new Set(), failures: [] };
-  for (let left = orders; left.length > 0;) {
-    progress(`erasing in ${counted(left.length, "partition")}`);
-    const answered = await askLeaders(leaders, left, false, answers);
-    left = left.filter((order) => answered.has(order) && !answers.done.has(order));
-    if (left.length > 0) await sleep(systemClock, PAUSE_MS);
-  }
-  const erased = orders.flatMap((order) => answers.erased.get(order) ?? []);
+): Promise<Answers> {
+  const { erased, failures } = await askLeaders(leaders, orders, false, progress);
   progress("emptying the write-ahead logs");
   const topics = [...new Set(erased.map(({ topic }) => topic))];
   const unfinished = await finishEverywhere(client, topics).catch((error: Error) => [error.message]);
-  return { erased, failures: [...answers.failures, ...unfinished] };
+  return { erased, failures: [...failures, ...unfinished] };
 }
 
 /** Returns what two answers about one partition say together. A repeated request may no longer find the records. */
@@ -92,41 +76,51 @@ export function joined(first: Erased, second: Pick<Erased, "offsets" | "cutFiles
   };
 }
 
-/** Sends each order until it has an answer, and adds that to `answers`. Returns the orders that were accepted. */
+/**
+ * Takes one partition at a time, because a broker keeps an outcome only briefly for a client that does not ask. A refusal
+ * does not stop the others. A timeout does, since each might take as long.
+ */
 async function askLeaders(
   leaders: Leaders,
   orders: readonly EraseOrder[],
   validateOnly: boolean,
-  { erased, done, failures }: Answers,
-): Promise<Set<EraseOrder>> {
-  const accepted = new Set<EraseOrder>();
-  const refused = new Set<EraseOrder>();
-  await leaders.ask(orders, async (nodeId, led) => {
-    const moved: PartitionResponse<EraseOrder>[] = [];
-    for (const key of led.flatMap(({ keys }) => [...keys.values()])) {
-      if (accepted.has(key) || refused.has(key)) continue;
-      const { topic, partition, offsets, includesDeleted = false } = key;
-      const request = { topic, partition, offsets, includesDeleted, validateOnly };
-      const reply = await leaders.brokers.node(nodeId, eraseRecordsRequest, eraseRecordsResponse, request);
-      const { errorCode, errorMessage } = reply;
-      if (errorCode === ErrorCode.NONE) {
-        accepted.add(key);
-        erased.set(key, joined({ topic, partition, ...reply }, erased.get(key)));
-        if (reply.isDone) done.add(key);
-      } else if (isRetriable(errorCode)) moved.push({ key, errorCode, errorMessage });
-      else {
-        refused.add(key);
-        const isDenied = errorCode === ErrorCode.TOPIC_AUTHORIZATION_FAILED;
-        const why = isDenied ? "this needs the permissions Read and Delete on the topic" : errorMessage;
-        failures.push(new BrokerRefusal(isDenied ? `topic ${topic}` : partitionKey(key), errorCode, why).message);
-      }
+  progress: Progress,
+): Promise<Answers> {
+  const answers: Answers = { erased: [], failures: [] };
+  for (const order of orders) {
+    progress(`erasing in ${partitionKey(order)}`);
+    try {
+      answers.erased.push(await askUntilDone(leaders, order, validateOnly));
+    } catch (error) {
+      answers.failures.push(failureText(order, error as Error));
+      if (!(error instanceof BrokerRefusal) || isRetriable(error.code)) break;
     }
-    return moved;
-  }).catch((error: Error) => {
-    const isOffline = error instanceof BrokerRefusal && error.code === ErrorCode.LEADER_NOT_AVAILABLE;
-    failures.push(isOffline ? `${error.message}: the partition is offline; kaas health says why` : error.message);
-  });
-  return accepted;
+  }
+  return answers;
+}
+
+async function askUntilDone(leaders: Leaders, order: EraseOrder, validateOnly: boolean): Promise<Erased> {
+  const { topic, partition, offsets, includesDeleted = false } = order;
+  const request = { topic, partition, offsets, includesDeleted, validateOnly };
+  for (;; await sleep(systemClock, PAUSE_MS)) {
+    let erased: Erased | undefined;
+    await leaders.ask([order], async (nodeId) => {
+      const reply = await leaders.brokers.node(nodeId, eraseRecordsRequest, eraseRecordsResponse, request);
+      if (reply.isDone) erased = { topic, partition, offsets: reply.offsets, cutFiles: reply.cutFiles };
+      return [{ key: order, errorCode: reply.errorCode, errorMessage: reply.errorMessage }];
+    });
+    if (erased !== undefined) return erased;
+  }
+}
+
+function failureText({ topic, offsets }: EraseOrder, error: Error): string {
+  const code = error instanceof BrokerRefusal ? error.code : ErrorCode.NONE;
+  if (code === ErrorCode.LEADER_NOT_AVAILABLE) {
+    return `${error.message}: the partition is offline; kaas health says why`;
+  }
+  if (code !== ErrorCode.TOPIC_AUTHORIZATION_FAILED) return error.message;
+  const needs = offsets.length > 0 ? "permissions Read and Delete" : "permission Delete";
+  return new BrokerRefusal(`topic ${topic}`, code, `this needs the ${needs} on the topic`).message;
 }
 
 /** Returns the failures. */

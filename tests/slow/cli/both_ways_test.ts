@@ -300,6 +300,7 @@ Deno.test("A command and the console say and do the same, also if they fail or s
 Deno.test("If an answer is lost, each change says what the cluster says, or that it may have been made", async (t) => {
   using store = temporaryFolder();
   await using site = await startSite(store);
+  const consoleUser = { home: { registryUrl: null } };
   for (const [command, name, input, says] of STEPS) {
     if (name === null) await site.admin(command);
     if (name === null) continue;
@@ -307,7 +308,9 @@ Deno.test("If an answer is lost, each change says what the cluster says, or that
       using losing = losingClient(site.port);
       const operation = operations.get(name);
       const params = operation.input.parse(typeof input === "function" ? await input(site) : input);
-      const plan = await (async () => await operation.plan(params, losing.client))().catch((error) => error);
+      const plan = await (async () => await operation.plan(params, losing.client, consoleUser))().catch((error) =>
+        error
+      );
       if (plan instanceof Error) return assert.match(plan.message, says);
       assert.match(plan.subject, /\w/);
       await losing.client.nodeIds();

@@ -110,6 +110,21 @@ Deno.test("kaas erase", async (t) => {
     assert.deepEqual(filesWith("carl-7"), []);
   });
 
+  await t.step("asks again while a broker is not done, also for the count that it shows", async () => {
+    await topicWith("slow", ["anna", "bob"]);
+    const client = site.client();
+    using _ = { [Symbol.dispose]: () => client.close() };
+    const node = client.node.bind(client);
+    let calls = 0;
+    client.node = (nodeId, request, response, value) =>
+      /^(EraseRecords|FinishErasure)/.test(request.name) && calls++ % 3 < 2
+        ? Promise.resolve({ errorCode: 0, errorMessage: null, isDone: false, offsets: [], cutFiles: [] })
+        : node(nodeId, request, response, value);
+    const plan = await planErasure(client, { targets: [{ topic: "slow", partition: 0, offsets: [0] }] });
+    assert.equal(plan.loss?.question, "Permanently erase 1 record?");
+    assert.deepEqual([(await plan.run(() => {})).failures, await offsetsIn("slow"), calls], [[], "1,", 12]);
+  });
+
   await t.step("kaas delete-records removes the bytes", async () => {
     await topicWith("signups", ["dora-9", "bob"]);
     const { code, err } = await kaas("delete-records --topic signups:0 --before-offset 1 --yes");
@@ -130,7 +145,7 @@ Deno.test("kaas erase", async (t) => {
     assert.match(warnings!.join("\n"), /The bytes stay.*new ones copy them again\.$/s);
     assert.deepEqual([failures, await offsetsIn("older")], [[], "1,"]);
     assert.notDeepEqual(filesWith("finn-3"), []);
-    await site.admin("delete-records --topic older --before-offset 0 --yes");
+    await receiptOf('older --filter value.customer=="finn-3"');
     assert.deepEqual([filesWith("finn-3"), await offsetsIn("older")], [[], "1,"]);
   });
 

@@ -40,7 +40,12 @@ export async function planErasure(
   const leaders = client.leaders();
   const { orders, undecoded } = await ordersOf(leaders, params, search);
   const doomed = await validated(leaders, orders);
-  const targets = orders.map((order) => ({ ...order, topicId: topicIds.get(order.topic) }));
+  const targets = orders.map(({ topic, partition, offsets }) => ({
+    topic,
+    topicId: topicIds.get(topic),
+    partition,
+    offsets,
+  }));
   const topics = [...topicIds.keys()];
   const unsearched = undecoded === null ? [] : [
     `the search is incomplete: ${counted(undecoded.count, "record")} could not be decoded, and may match ` +
@@ -98,7 +103,13 @@ async function ordersOf(
   search: RecordSearch | undefined,
 ): Promise<{ orders: EraseOrder[]; undecoded: Undecoded | null }> {
   if (new Set(targets.map(partitionKey)).size < targets.length) throw new CommandFailure("a partition is named twice");
-  const given = targets.map(({ topic, partition, offsets = [] }) => ({ topic, partition, offsets }));
+  // No search can see the records that DeleteRecords has left in the first segment, so they all go.
+  const given = targets.map(({ topic, partition, offsets = [] }) => ({
+    topic,
+    partition,
+    offsets,
+    includesDeleted: true,
+  }));
   // A refusal should not have to wait for the end of a long search.
   await validated(leaders, given.map((order) => ({ ...order, offsets: [] })));
   await refuseBeyondEnd(leaders, given.filter(({ offsets }) => offsets.length > 0));

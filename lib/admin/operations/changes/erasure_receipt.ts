@@ -40,7 +40,7 @@ export function receiptLines({ isComplete, partitions, copies, unchecked }: Rece
     .map(({ topic, partition, offsets }) => [topic, partition, offsets.length, offsetRanges(offsets).join(",")]);
   const erased = counted(recordCount(partitions), "record");
   const paragraphs = [
-    [isComplete ? `Erased ${erased}.` : `The erasure is incomplete. So far, it covers ${erased}.`],
+    [isComplete ? `Erased ${erased}.` : `The erasure is incomplete. It has covered at least ${erased}.`],
     rows.length === 0 ? [] : tableLines(["TOPIC", "#PARTITION", "#RECORDS", "OFFSETS"], rows),
     cutFileLines(partitions, "was removed"),
     copies.length === 0 ? [] : [
