@@ -82,6 +82,13 @@ const STEPS = [
     cuts(10),
     /LOG START.*snapshots may still have/s,
   ],
+  ["erase t:0 --offset 100 --yes", "eraseRecords", {
+    targets: [{ ...t, partition: 0, offsets: [100] }],
+  }, /t\/0 ends at 100.*nothing was erased/],
+  ["erase t --filter offset==12 --yes", "eraseRecords", {
+    targets: [0, 1].map((partition) => ({ ...t, partition })),
+    search: { filter: "offset==12", filterIn: "expression" },
+  }, /Erased 2 records.*kaas snapshots delete/s],
   [(file) => `delete-records --from-file ${file} --yes`, "deleteRecords", {
     cuts: ["t", "c"].map((topic) => ({ topic, partition: 0, offset: -1 })),
   }, /t +0 +100.*c\/0: the topic's cleanup.policy lacks delete/s],
@@ -293,6 +300,7 @@ Deno.test("A command and the console say and do the same, also if they fail or s
 Deno.test("If an answer is lost, each change says what the cluster says, or that it may have been made", async (t) => {
   using store = temporaryFolder();
   await using site = await startSite(store);
+  const consoleUser = { home: { registryUrl: null } };
   for (const [command, name, input, says] of STEPS) {
     if (name === null) await site.admin(command);
     if (name === null) continue;
@@ -300,7 +308,9 @@ Deno.test("If an answer is lost, each change says what the cluster says, or that
       using losing = losingClient(site.port);
       const operation = operations.get(name);
       const params = operation.input.parse(typeof input === "function" ? await input(site) : input);
-      const plan = await (async () => await operation.plan(params, losing.client))().catch((error) => error);
+      const plan = await (async () => await operation.plan(params, losing.client, consoleUser))().catch((error) =>
+        error
+      );
       if (plan instanceof Error) return assert.match(plan.message, says);
       assert.match(plan.subject, /\w/);
       await losing.client.nodeIds();
