@@ -21,6 +21,7 @@ export const CI_FILES: Readonly<Record<string, number>> = {
   "tests/slow/cluster/simulation/volume_trouble_test.ts": 26,
   "tests/slow/coordinator/simulation/transactions_crash_test.ts": 22,
   "tests/slow/storage/simulation/compaction_crash_test.ts": 15,
+  "tests/slow/storage/simulation/erase_crash_test.ts": 5,
   "tests/slow/storage/simulation/folder_move_crash_test.ts": 16,
   "tests/slow/storage/simulation/journal_crash_test.ts": 12,
   "tests/slow/storage/simulation/repair/rare_losses_test.ts": 2,
@@ -32,7 +33,9 @@ export const CI_FILES: Readonly<Record<string, number>> = {
   // Crashes, failovers and faults of the volume, with real processes.
   "tests/clients/coordinator/group_chaos_test.ts": 44,
   "tests/clients/coordinator/transactions_test.ts": 298,
+  "tests/clients/storage/erase_test.ts": 35,
   "tests/clients/storage/restart_test.ts": 34,
+  "tests/slow/backup/erasure_test.ts": 30,
   "tests/labs/nfs/essentials_test.ts": 188,
   "tests/slow/backup/snapshots/failover_test.ts": 8,
   "tests/slow/cluster/cluster_test.ts": 110,

@@ -75,3 +75,14 @@ Deno.test("A backup never gets worse, whichever steps the seeds above have chose
     await history.assertServed();
     await history.assertRecoverable();
   }));
+
+Deno.test("An erased record is never served again, whichever steps the seeds above have chosen", () =>
+  forEachSeed(1, async (seed) => {
+    await using history = new History(2 * seed);
+    await history.begin();
+    for (const step of ["tier", "snapshot", "archive", "follow", "erase", "clone", "failOver"] as const) {
+      await history[step]();
+    }
+    await history.assertServed();
+    await history.assertRecoverable();
+  }));

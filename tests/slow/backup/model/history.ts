@@ -148,6 +148,20 @@ export class History implements AsyncDisposable {
     topic.startOffset = (await this.#site.wire.listOffset(topic.name, -2)).offset;
   }
 
+  /** An erased record is never served again, so it leaves every copy of its topic in the model. */
+  async erase(): Promise<void> {
+    for (const { name, records, startOffset } of this.#topics.filter(({ kind }) => kind !== "compacted")) {
+      const served = records.filter(({ offset }) => offset >= startOffset);
+      if (served.length < 2) continue;
+      const { offset, value } = this.random.pick(served);
+      await this.#admin(`erase ${name}:0 --offset ${offset} --yes`);
+      const copies = [...this.#snapshots, ...this.#backups, ...this.#points].flatMap(({ topics }) => topics);
+      for (const copy of [...this.#topics, ...copies].filter((one) => one.name === name)) {
+        copy.records = copy.records.filter((one) => one.value !== value);
+      }
+    }
+  }
+
   async tier(): Promise<void> {
     await this.backUp();
     for (const { name } of this.#topics.filter(({ kind }) => kind === "tiered")) {
