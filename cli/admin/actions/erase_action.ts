@@ -2,6 +2,7 @@
 
 import { type Erasure, planErasure } from "../../../lib/admin/operations/changes/erasure.ts";
 import type { Planner } from "../../../lib/admin/operations/changes/plan.ts";
+import { searchFor } from "../../../lib/admin/records/matching_offsets.ts";
 import { RegistryClient } from "../../../lib/admin/schemas/client.ts";
 import { RecordDecoder } from "../../../lib/admin/schemas/record_decoder.ts";
 import { systemClock } from "../../../lib/base/clock.ts";
@@ -34,7 +35,7 @@ export async function erase(context: CommandContext, names: readonly string[], o
     const planner: Planner<Erasure> = (params) =>
       withProgress(
         context.terminal,
-        (onProgress) => planErasure(client, params, isMatch && { isMatch, decoder, onProgress }),
+        (onProgress) => planErasure(client, params, isMatch && searchFor({ isMatch, decoder, onProgress })),
       );
     const targets = keys.map((key) => ({ ...key, offsets }));
     printOutcome(context, options, await outcomeOf(context, options, client, planner, { targets }));

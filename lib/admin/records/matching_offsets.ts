@@ -2,11 +2,11 @@
 
 import { CommandFailure } from "../../base/command_errors.ts";
 import { counted } from "../../base/counted.ts";
-import type { TopicPartition } from "../../base/topic_partition.ts";
 import type { Leaders } from "../../network/client/leaders.ts";
 import { RecordReader } from "../../network/client/record_reader.ts";
 import { partitionKey } from "../../partition_state.ts";
 import { MAX_ERASED_RECORDS } from "../../protocol/messages/erase_records.ts";
+import type { ErasureTarget, Matches, OffsetSearch } from "../operations/changes/erasure.ts";
 import type { RecordDecoder } from "../schemas/record_decoder.ts";
 import { decodeRecord } from "./content.ts";
 import type { RecordFilter } from "./filter.ts";
@@ -14,29 +14,20 @@ import type { RecordFilter } from "./filter.ts";
 /** A small compressed batch can hold millions of headers. */
 const MAX_HEADERS = 10_000;
 
-export interface RecordSearch {
+interface RecordSearch {
   readonly isMatch: RecordFilter;
   readonly decoder: RecordDecoder;
   onProgress?(text: string, fraction: number): void;
 }
 
-/** The records that did not match, but might if they could be decoded. */
-export interface Undecoded {
-  readonly count: number;
-  /** Where the first is, and what is wrong with it. */
-  readonly first: string;
+/** Returns a search that reads each partition from its `start` to its present end. */
+export function searchFor(search: RecordSearch): OffsetSearch {
+  return (leaders, keys) => matchingOffsets(leaders, keys, search);
 }
 
-export interface Matches {
-  /** Ascending, by partition key. */
-  readonly offsets: ReadonlyMap<string, number[]>;
-  readonly undecoded: Undecoded | null;
-}
-
-/** Reads each partition from its `start` to its present end. @throws {CommandFailure | KafkaError} */
-export async function matchingOffsets(
+async function matchingOffsets(
   leaders: Leaders,
-  keys: readonly (TopicPartition & { readonly start?: number | undefined })[],
+  keys: readonly ErasureTarget[],
   { isMatch, decoder, onProgress }: RecordSearch,
 ): Promise<Matches> {
   const reader = new RecordReader(leaders, "read_uncommitted", undefined, MAX_HEADERS + 1);

@@ -110,3 +110,23 @@ browserTest("The console's dialogs confirm what was read", async (tab, t) => {
   await t.step("a new password is typed twice", () => passwords(tab, broker));
   await t.step("a hanging transaction is found and aborted", () => hangingTransaction(tab));
 });
+
+browserTest("The console erases one message, and the matches of a search", async (tab) => {
+  await using broker = await startServed();
+  await broker.admin("topics create people --partitions 1");
+  await broker.write("people", ["anna", "bob", "anna", "eve"].map((value) => ({ value })));
+  await tab.page.goto(`${broker.url}/#/topics/people?from=oldest`);
+  await tab.button("Offset 1 of partition 0").click();
+  await tab.button("Erase people/0 at offset 1").click();
+  const question = tab.page.getByRole("dialog", { name: "Erase people/0 at offset 1" });
+  await question.getByText("1 record (offset 1)").waitFor();
+  await question.locator("[type=submit][aria-disabled=false]").click();
+  await tab.sees("Erased 1 record.");
+  await tab.page.goto(`${broker.url}/#/topics/people?from=oldest&filter=anna`);
+  await tab.button("Erase matches").click();
+  await tab.sees("2 records (offset 0, 2)", "dialog");
+  await tab.fill({ "Type the topic's name": "people" });
+  await tab.confirm();
+  await tab.sees("Erased 2 records.");
+  assert.equal(await startCommand(broker.bootstrap, "consume people").output(), "eve\n");
+});

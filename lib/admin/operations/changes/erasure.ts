@@ -7,7 +7,6 @@ import type { ClusterClient } from "../../../network/client/cluster_client.ts";
 import type { Leaders } from "../../../network/client/leaders.ts";
 import { LATEST, offsetsAt } from "../../../network/client/offsets.ts";
 import { partitionKey } from "../../../partition_state.ts";
-import { matchingOffsets, type RecordSearch, type Undecoded } from "../../records/matching_offsets.ts";
 import { brokersWithoutErasure, erase, type Erased, type EraseOrder, joined, tryErasure } from "../erasure.ts";
 import { existingTopics } from "../partitions.ts";
 import { cutFileLines, offsetRanges, receiptLines, recordCount } from "./erasure_receipt.ts";
@@ -23,6 +22,22 @@ export interface ErasureTarget extends TopicPartition {
   readonly start?: number | undefined;
 }
 
+/** The records that did not match, but might if they could be decoded. */
+interface Undecoded {
+  readonly count: number;
+  /** Where the first is, and what is wrong with it. */
+  readonly first: string;
+}
+
+export interface Matches {
+  /** Ascending, by partition key. */
+  readonly offsets: ReadonlyMap<string, number[]>;
+  readonly undecoded: Undecoded | null;
+}
+
+/** @throws {CommandFailure | KafkaError} */
+export type OffsetSearch = (leaders: Leaders, targets: readonly ErasureTarget[]) => Promise<Matches>;
+
 export interface Erasure {
   readonly targets: readonly ErasureTarget[];
   /** What the search that has found the offsets could not read. */
@@ -33,7 +48,7 @@ export interface Erasure {
 export async function planErasure(
   client: ClusterClient,
   params: Erasure,
-  search?: RecordSearch,
+  search?: OffsetSearch,
 ): Promise<Plan<Erasure>> {
   await refuseOlderBrokers(client);
   const topicIds = await currentTopicIds(client, params.targets);
@@ -100,7 +115,7 @@ async function currentTopicIds(client: ClusterClient, targets: readonly ErasureT
 async function ordersOf(
   leaders: Leaders,
   { targets, undecoded = null }: Erasure,
-  search: RecordSearch | undefined,
+  search: OffsetSearch | undefined,
 ): Promise<{ orders: EraseOrder[]; undecoded: Undecoded | null }> {
   if (new Set(targets.map(partitionKey)).size < targets.length) throw new CommandFailure("a partition is named twice");
   // No search can see the records that DeleteRecords has left in the first segment, so they all go.
@@ -116,7 +131,7 @@ async function ordersOf(
   const open = targets.filter(({ offsets }) => offsets === undefined);
   if (open.length === 0) return { orders: given, undecoded };
   if (search === undefined) throw new CommandFailure("give offsets or a filter");
-  const found = await matchingOffsets(leaders, open, search);
+  const found = await search(leaders, open);
   const orders = given.map((order) => ({ ...order, offsets: found.offsets.get(partitionKey(order)) ?? order.offsets }));
   return { orders, undecoded: found.undecoded };
 }

@@ -8,6 +8,7 @@ import { RecordWriter } from "../../../../network/client/record_writer.ts";
 import { planErasure } from "../../../operations/changes/erasure.ts";
 import { existingTopics } from "../../../operations/partitions.ts";
 import { schemaMarker } from "../../../records/line_schemas.ts";
+import { searchFor } from "../../../records/matching_offsets.ts";
 import { Placement } from "../../../records/placement.ts";
 import { RegistryClient } from "../../../schemas/client.ts";
 import { RecordDecoder } from "../../../schemas/record_decoder.ts";
@@ -91,10 +92,10 @@ export const messages = {
     planErasure(
       client,
       params,
-      search && {
+      search && searchFor({
         isMatch: filterOf(search, search.nowMs ?? systemClock.wallMs()),
         decoder: sourceOf(client, consoleUser).decoder,
-      },
+      }),
     )),
   produce: change(record, ({ topic, headers, ...content }, client) => ({
     subject: `topic ${topic}`,
