@@ -5,12 +5,13 @@
  * records get the same offsets.
  */
 
-import { crc32 } from "node:zlib";
+import { Buffer } from "node:buffer";
 import * as z from "zod";
 import { contains, type OffsetRange } from "../../base/offset_range.ts";
 import { partitionPoint } from "../../base/partition_point.ts";
 import { ERASED_NAME } from "../../partition_state.ts";
 import { baseOffset, isControl, nextOffset, recordsCount } from "../../protocol/records/batch.ts";
+import { crc32c } from "../../protocol/records/crc32c.ts";
 import type { RecordsFault } from "../../protocol/records/fault.ts";
 import { type RecordCursor, visitRecords } from "../../protocol/records/record.ts";
 import { emptyBatch, filterBatch } from "../../protocol/records/rewrite.ts";
@@ -53,7 +54,7 @@ export function toReapply({ offsets, stamps }: RecordList): ErasedRecords {
  * content, so that they cannot confirm a guess.
  */
 export function stampOf({ timestamp, keyLength, valueLength, bytes, afterOffset, end }: RecordCursor): number {
-  return crc32(`${timestamp} ${keyLength} ${valueLength} ${crc32(bytes.subarray(afterOffset, end)) & 0xff}`);
+  return crc32c(Buffer.from(`${timestamp} ${keyLength} ${valueLength} ${crc32c(bytes, afterOffset, end) & 0xff}`));
 }
 
 /** Returns those of the ascending `offsets` that lie in a range. */

@@ -121,6 +121,7 @@ const packages: Record<string, readonly string[]> = {
     "lib/network",
     "lib/backup",
     "lib/broker/backup",
+    "lib/cluster/topics",
     "lib/storage",
     "lib/security",
     "lib/kubernetes",

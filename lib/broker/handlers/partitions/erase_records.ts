@@ -1,6 +1,5 @@
 /** EraseRecords and FinishErasure. The work may outlast a request; the same request then waits for it again. */
 
-import { createHash } from "node:crypto";
 import { type Clock, finishesWithin } from "../../../base/clock.ts";
 import { ErrorCode, KafkaError } from "../../../base/errors.ts";
 import { errorText } from "../../../base/observability/logger.ts";
@@ -45,8 +44,7 @@ export function eraseRecordsHandler(
     isListedFor: isKaasTool,
     async handle(request, _, access) {
       const { topic, partition: index, offsets } = request;
-      const key = createHash("sha256").update(JSON.stringify(request)).digest("hex");
-      const { result, ...outcome } = await work.poll(broker.clock, key, async () => {
+      const { result, ...outcome } = await work.poll(broker.clock, JSON.stringify(request), async () => {
         if (isInternalTopic(topic)) throw new KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, "the topic is internal");
         if (offsets.length > MAX_ERASED_RECORDS) {
           throw new KafkaError(ErrorCode.POLICY_VIOLATION, `a partition can have ${MAX_ERASED_RECORDS} erased records`);
