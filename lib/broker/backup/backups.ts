@@ -27,6 +27,7 @@ import { errorText } from "../../base/observability/logger.ts";
 import type { Metric } from "../../base/observability/metric.ts";
 import type { Session } from "../../cluster/membership/session.ts";
 import type { DataFolders } from "../../cluster/topics/data_folders.ts";
+import { Erasures } from "../../cluster/topics/erasures.ts";
 import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { FolderTopicStore } from "../../cluster/topics/topic_store.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
@@ -262,9 +263,10 @@ export class Backups {
     });
   }
 
-  /** Resolves when the repository has all erasures. Any broker may call this. */
-  async storeErasures(): Promise<void> {
+  /** Resolves when the repository has the erasures of a topic. Any broker may call this. */
+  async storeErasures(topic: string): Promise<void> {
     const { disk, clock, config, dataFolder, stores } = this.options;
+    if ((await new Erasures(disk, dataFolder).names(topic)).length === 0) return;
     // Without a state, there is no repository yet. The first backup then uploads them.
     const state = await backupStateFile(disk, dataFolder).readOrThrow();
     const url = state && state.replacedTimeline === undefined && repositoryUrl(config, state);

@@ -23,6 +23,7 @@ import {
   NONE_ERASED,
   offsetsIn,
   type RecordList,
+  recordsIn,
 } from "../side_files/erased_records.ts";
 import { damaged, findRecords, type SearchedLog } from "./record_search.ts";
 import { servedWithout } from "./served_batches.ts";
@@ -83,7 +84,8 @@ export class LogEraser {
   async plan(wanted: readonly number[], includesDeleted: boolean): Promise<ErasurePlan> {
     const { state, state: { segments }, exclusively } = this.parts;
     const found = await findRecords(this.parts, { offsets: wanted, addsOlder: state.config.compacts });
-    const all = joined([this.erased, found], { firstOffset: state.logStartOffset, endOffset: Infinity });
+    const kept = { firstOffset: state.logStartOffset, endOffset: Infinity };
+    const all = found.offsets.length > 0 ? joined([this.erased, found], kept) : recordsIn(this.erased, kept);
     if (all.offsets.length > MAX_ERASED_RECORDS) {
       const advice = "delete the oldest records with kaas delete-records, or copy the others to a new topic";
       throw refusal(`a partition can have ${MAX_ERASED_RECORDS} erased records; ${advice}`);
@@ -151,7 +153,7 @@ export class LogEraser {
       throw refusal(`the volume has no room to copy ${segment.logPath}; free some, and run the command again`);
     }
     if (segment.hasStub) await download(this.parts, segment);
-    const outcome = await cleaner.shrink(segment, joined([this.erased], rangeOf(segment)), options);
+    const outcome = await cleaner.shrink(segment, recordsIn(this.erased, rangeOf(segment)), options);
     if (outcome.kind === "failed") throw refusal(outcome.problem);
     if (outcome.kind === "cleaned" && outcome.unreadableBatches > 0) {
       throw refusal(`a batch in ${segment.logPath} cannot be read, and keeps its records`);

@@ -69,6 +69,11 @@ export function isListed({ offsets, stamps }: RecordList, record: RecordCursor):
   return false;
 }
 
+export function recordsIn({ offsets, stamps }: RecordList, { firstOffset, endOffset }: OffsetRange): RecordList {
+  const bounds = [indexOf(offsets, firstOffset), indexOf(offsets, endOffset)];
+  return { offsets: offsets.slice(...bounds), stamps: stamps.slice(...bounds) };
+}
+
 /** Returns the records of all lists that lie in a range, each once. */
 export function joined(lists: readonly RecordList[], range: OffsetRange): RecordList {
   const pairs = lists.flatMap(({ offsets, stamps }) => offsets.map((offset, at) => [offset, stamps[at]]))
