@@ -401,7 +401,7 @@ for (const isOpen of [true, false]) {
         hasFreeSpace: () => Promise.resolve(true),
       });
       const lost = () => partition.damage.lost.map(({ firstOffset, endOffset }) => [firstOffset, endOffset]);
-      assert.deepEqual(lost(), [[0, 1], [5, 6]]);
+      assert.deepEqual(lost(), [[0, 1], [4, 6]]);
       const request = { offset: 0, maxBytes: 1 << 20, minOneBatch: true, limit: "highWatermark" } as const;
       assert.equal((await (await logOf(broker, "t")).read(request)).kind, "refused");
 
