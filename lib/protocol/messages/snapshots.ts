@@ -82,11 +82,11 @@ export const listDeletedTopicsResponse = response(914, "ListDeletedTopics", {
       /** Those in its segments. Measured only if several have the name; otherwise -1. */
       bytes: int64().default(-1).tagged(1, 0),
       /** The names of the topics that its records were cloned from. */
-      origins: array(string()).default([]).tagged(2, 0),
+      origins: array(string()).tagged(2, 0),
     }),
   ),
   /** The live topics that have such origins. */
-  clones: array(struct({ name: string(), origins: array(string()) })).default([]).tagged(0, 0),
+  clones: array(struct({ name: string(), origins: array(string()) })).tagged(0, 0),
 });
 
 /** Settings for a topic that comes back, over its former settings. */
