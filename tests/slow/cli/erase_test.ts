@@ -131,6 +131,11 @@ Deno.test("kaas erase", async (t) => {
     assert.match(err, /The last backup copy will be deleted/);
     assert.deepEqual([code, await offsetsIn("signups")], [0, "1,"]);
     assert.deepEqual(filesWith("dora-9"), []);
+    await site.admin("topics clone signups signups-copy");
+    assert.match(
+      (await kaas("delete-records --topic signups:0 --before-offset end --yes")).err,
+      /signups-copy \(clone\)/,
+    );
   });
 
   await t.step("with an older broker, erasing is refused, and deleting gives no date", async () => {

@@ -15,7 +15,7 @@ import { brokersWithoutErasure, erase } from "../erasure.ts";
 import { existingTopics } from "../partitions.ts";
 import { cutFileLines } from "./erasure_receipt.ts";
 import { type Plan, type Progress, shortList } from "./plan.ts";
-import { remainingCopies } from "./remaining_copies.ts";
+import { remainingCopies, remainingRelatives } from "./remaining_copies.ts";
 
 /** The first offset of a partition to keep; {@link LATEST} keeps nothing. */
 export type Cut = TopicPartition & { readonly offset: number };
@@ -53,11 +53,16 @@ export async function planRecordDeletion(client: ClusterClient, params: RecordDe
     async run(progress) {
       const { done, failures } = await deleteRecords(client, cuts);
       const removal = await removeBytes(client, done, progress);
+      const names = [...new Set(done.map(({ topic }) => topic))];
       const rows = done.map(({ topic, partition, logStartOffset }) => [topic, partition, logStartOffset]);
       return {
         result: done,
         lines: done.length === 0 ? [] : tableLines(["TOPIC", "#PARTITION", "#LOG START"], rows),
-        warnings: [...removal.warnings, ...await remainingCopies(client, done.map(({ topic }) => topic), removal)],
+        warnings: [
+          ...removal.warnings,
+          ...await remainingRelatives(client, names),
+          ...await remainingCopies(client, names, removal),
+        ],
         failures: [...unreached ? [unreached.message] : [], ...failures, ...removal.failures],
       };
     },

@@ -71,6 +71,13 @@ export async function remainingCopies(
   return warnings;
 }
 
+/** Like {@link remainingCopies}, for the clones and deleted topics of topics that go on. */
+export async function remainingRelatives(client: ClusterClient, topics: readonly string[]): Promise<string[]> {
+  const relatives = topics.length === 0 ? [] : await relativesOf(client, topics).catch(() => []);
+  const names = new Set(relatives.map(({ kind, name }) => `${name} (${kind})`));
+  return names.size === 0 ? [] : [`These topics may still have the records: ${[...names].join(", ")}`];
+}
+
 /** Lists each copy of these topics that kaas has made. Never throws: the records have been erased by now. */
 export async function findCopies(client: ClusterClient, topics: readonly string[], removal: Removal): Promise<Copies> {
   const unchecked: string[] = [];
@@ -186,7 +193,7 @@ async function backupsOf(
     command: `kaas backup delete ${shellWord(name)}`,
     notes: [
       ...notes,
-      "kaas backup delete removes a whole repository, and only one that the cluster no longer uses.",
+      "kaas backup delete removes a whole repository, and only one that the cluster has left: change backup.url first.",
       ...name.startsWith("s3:") ? [`The object store has a copy. ${VERSIONING}`] : [],
     ],
   });
