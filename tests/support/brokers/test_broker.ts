@@ -123,6 +123,8 @@ export class TestBroker {
         partitions,
         groups,
         transactions,
+        eraser: { erase: () => Promise.reject(new Error("this broker has no cleaner")) },
+        scrubWals: () => Promise.resolve(false),
         shares: new SharePartitions({
           ...platform,
           config,

@@ -188,6 +188,11 @@ export const CONSOLE_ROWS: Readonly<Record<keyof Operations, readonly Row[]>> = 
     input: { ...orders, partition: null, from: "oldest", at: 0, filterIn: "anywhere", filter: "", limit: 1 },
     reads: [READ.records("orders")],
   }],
+  eraseRecords: [{
+    input: { targets: [{ topic: "new", partition: 0, offsets: [0] }] },
+    reads: [READ.records("new")],
+    writes: [WRITE.deletion("new")],
+  }],
   deleteRecords: [{ input: { cuts: [{ topic: "new", partition: 0, offset: -1 }] }, writes: [WRITE.deletion("new")] }],
   deleteTopic: [{ input: { topic: "new" }, writes: [WRITE.deletion("new")] }],
 
