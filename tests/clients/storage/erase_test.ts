@@ -7,7 +7,7 @@ import { kcat } from "../../support/clients/kcat.ts";
 import { startCommand } from "../../support/clients/record_commands.ts";
 import { clientCommand } from "../../support/clients/toolchain.ts";
 import { admin } from "../../support/processes/admin.ts";
-import { startBroker } from "../../support/processes/broker_process.ts";
+import { startBroker, until } from "../../support/processes/broker_process.ts";
 import { ClientProcess, codecs } from "../../support/processes/client_process.ts";
 import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
@@ -58,8 +58,10 @@ Deno.test("Erased records leave every file and a new backup, and consumers pass 
     assert.deepEqual([success, new TextDecoder().decode(stdout)], [true, `${kept},`]);
     // The other programs do not ask their library for its position.
     for (const [at, client] of clients.slice(0, 2).entries()) {
-      const { position } = await client.consume({ topic: "t", from: end - 2, timeoutMs: 8000 });
-      assert.equal(position, end, CLIENTS[at]);
+      let timeoutMs = 1000;
+      const position = async () =>
+        (await client.consume({ topic: "t", from: end - 2, timeoutMs: timeoutMs *= 2 })).position;
+      await until(async () => await position() === end, `the position of ${CLIENTS[at]} to reach the end`);
     }
     const waiting = clients.map((client) =>
       client.start<{ records: { offset: number }[] }>("consume", { topic: "t", from: end - 1, count: 1 })

@@ -39,7 +39,6 @@ backupTest(
     await append(wire, ["first".padEnd(200)]);
     const offsets = [];
     for (const codec of Object.values(Compression)) offsets.push(await append(wire, ["a", SECRET, "b"], codec) + 1);
-    assert.ok(filesWith(SECRET, `${wire.folder}/.wal@kaas`).length > 0);
     const [first] = logsOf(wire);
     const { ino } = Deno.statSync(first);
     Deno.writeTextFileSync(`${logsOf(wire).at(-1)}.cut-0`, SECRET);
@@ -202,4 +201,15 @@ backupTest("Erasing refuses an offline partition and an internal topic, and says
   await until(async () => (await wire.fetch("t", 0)).errorCode === ErrorCode.KAFKA_STORAGE_ERROR, "the partition");
   assert.match((await tryErase(wire, "t", [0])).errorMessage!, /offline/);
   assert.match((await tryErase(wire, "__consumer_offsets", [0])).errorMessage!, /internal/);
+});
+
+backupTest("Erasing takes the records out of the write-ahead log", {}, async ({ wire }) => {
+  await wire.createTopic("t");
+  const offsets: number[] = [];
+  await until(async () => {
+    offsets.push(await append(wire, [SECRET]));
+    return filesWith(SECRET, `${wire.folder}/.wal@kaas`).length > 0;
+  }, "a commit to the write-ahead log");
+  await erase(wire, "t", offsets);
+  assert.deepEqual(filesWith(SECRET, wire.folder), []);
 });
