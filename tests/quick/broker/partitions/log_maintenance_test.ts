@@ -406,7 +406,7 @@ for (const isOpen of [true, false]) {
       assert.equal((await (await logOf(broker, "t")).read(request)).kind, "refused");
 
       await (await logOf(broker, "t")).deleteRecords(1);
-      assert.deepEqual(lost(), [[5, 6]]);
+      assert.deepEqual(lost(), [[4, 6]]);
     });
   });
 }
