@@ -56,6 +56,7 @@ const WHILE_SERVING: readonly Use[] = [
   "kaas transactions find-hanging",
   "kaas configs alter --topic t --set retention.ms=1d",
   "kaas configs describe --topic t",
+  "kaas erase t --filter offset==0 --yes",
   "kaas delete-records --topic copy --before-offset end --yes",
   "kaas users create ann --password-file password",
   "kaas users set-password ann --password-file password",
