@@ -33,6 +33,7 @@ import type { FolderTopicStore } from "../../cluster/topics/topic_store.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import type { InterBrokerConnections } from "../../network/client/broker_connections.ts";
 import { ignoreLost, StoreError } from "../../storage/remote/object_store.ts";
+import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import type { Platform } from "../../volume/platform.ts";
 import type { Cluster } from "../partitions/leadership/cluster_view.ts";
 import type { Partition } from "../partitions/partition.ts";
@@ -273,6 +274,11 @@ export class Backups {
     if (!url) return;
     if (url === state.url && await stores.isAway(url)) throw new StoreError("unavailable", url);
     await stores.uploadErasures(url, dataFolder);
+    // A former repository with another name may be that of a cluster which goes on, and must keep its records.
+    for (const former of state.ancestors.filter((one) => one.endsWith(`/${state.name}`))) {
+      await stores.isAway(former).then((isAway) => isAway ? undefined : stores.uploadErasures(former, dataFolder))
+        .catch(ignoreDiskError);
+    }
     this.#erasedMs = clock.wallMs();
     await this.#writeHeartbeat();
   }

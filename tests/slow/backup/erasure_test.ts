@@ -213,3 +213,15 @@ backupTest("Erasing takes the records out of the write-ahead log", {}, async ({ 
   await erase(wire, "t", offsets);
   assert.deepEqual(filesWith(SECRET, wire.folder), []);
 });
+
+backupTest("A repository that the cluster has left for another URL learns of an erasure too", {}, async (setup) => {
+  const { wire, restored } = setup;
+  using other = temporaryFolder();
+  await withSecret(wire);
+  await admin("backup run", wire);
+  await wire.stop();
+  await using moved = await WireBroker.start({ "log.dir": wire.folder, "backup.url": other.url });
+  await admin("backup run", moved);
+  await erase(moved, "t", [2]);
+  assert.deepEqual(await valuesOf(await restored({}, `${setup.store.url} --accept-data-loss`), "t"), [..."abcd"]);
+});
