@@ -217,11 +217,15 @@ backupTest("Erasing takes the records out of the write-ahead log", {}, async ({ 
 backupTest("A repository that the cluster has left for another URL learns of an erasure too", {}, async (setup) => {
   const { wire, restored } = setup;
   using other = temporaryFolder();
+  let drill;
   await withSecret(wire);
   await admin("backup run", wire);
-  await wire.stop();
-  await using moved = await WireBroker.start({ "log.dir": wire.folder, "backup.url": other.url });
-  await admin("backup run", moved);
-  await erase(moved, "t", [2]);
-  assert.deepEqual(await valuesOf(await restored({}, `${setup.store.url} --accept-data-loss`), "t"), [..."abcd"]);
+  await wire.restart(async () => {
+    await using moved = await WireBroker.start({ "log.dir": wire.folder, "backup.url": other.url });
+    await admin("backup run", moved);
+    await erase(moved, "t", [2]);
+    assert.equal(pathsIn(setup.store.path, /erasures/).length, 1);
+    drill = await restored({}, `${setup.store.url} --accept-data-loss`);
+  });
+  assert.deepEqual(await valuesOf(drill, "t"), [..."abcd"]);
 });
