@@ -1,9 +1,12 @@
 /** Mutual exclusion for asynchronous operations. */
 
+/** Shared by all idle mutexes, of which each partition has several. */
+const IDLE = Promise.resolve();
+
 /** Runs operations one at a time, in call order. A failed operation does not affect the next. */
 export class Mutex {
   #pending = 0;
-  #last: Promise<void> = Promise.resolve();
+  #last = IDLE;
 
   get isIdle(): boolean {
     return this.#pending === 0;
@@ -24,7 +27,7 @@ export class Mutex {
     this.#last = released.promise;
     const running = this.#pending++ === 0 ? Promise.try(operation) : previous.then(operation);
     const release = () => {
-      this.#pending--;
+      if (--this.#pending === 0) this.#last = IDLE;
       released.resolve();
     };
     running.then(release, release);

@@ -1,5 +1,6 @@
 /** Connects a broker's partitions to their memory and write-ahead logs, and to its session, its topics and its data folders. */
 
+import { isDeepStrictEqual } from "node:util";
 import type { Yielder } from "../../base/async/yielding.ts";
 import type { Clock } from "../../base/clock.ts";
 import { errorText } from "../../base/observability/logger.ts";
@@ -13,6 +14,7 @@ import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { FolderTopicStore } from "../../cluster/topics/topic_store.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { bufferSizes } from "../../config/memory_plan.ts";
+import type { TopicSettingValues } from "../../config/topic_settings.ts";
 import { CheckpointScheduler, SCAN_BUDGET_BYTES } from "../../storage/checkpoint_scheduler.ts";
 import type { CommitBarrier } from "../../storage/commit_barrier.ts";
 import { defaultLogConfig, type LogConfig, logConfigOf } from "../../storage/log/log_config.ts";
@@ -112,9 +114,14 @@ export async function createStorage(platform: Platform, options: CreateStorageOp
 
 /** Returns a function that gives the current log settings of a topic, or the defaults if it is unknown. */
 export function logConfigLookup(topics: Topics, config: BrokerConfig): (topic: string) => LogConfig {
+  // Partitions with the same settings share one object.
+  const shared = new WeakMap<TopicSettingValues, LogConfig>();
   return (name) => {
-    const topic = topics.get(name);
-    return topic === undefined ? defaultLogConfig : logConfigOf(topic.settings, config);
+    const settings = topics.get(name)?.settings;
+    if (settings === undefined) return defaultLogConfig;
+    const current = logConfigOf(settings, config);
+    if (!isDeepStrictEqual(shared.get(settings), current)) shared.set(settings, current);
+    return shared.get(settings)!;
   };
 }
 

@@ -52,10 +52,7 @@ export class LogCut implements Disposable {
     this.#end = {
       epoch,
       logEndOffset,
-      producers: Array.from(
-        producers.entries(),
-        (one) => ({ ...one, window: one.window.map((batch) => ({ ...batch })) }),
-      ),
+      producers: [...producers.entries()],
     };
     this.#active = active;
     this.#activeBytes = active.sizeBytes;

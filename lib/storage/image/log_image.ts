@@ -19,7 +19,8 @@ import { Fingerprint } from "../segment/fingerprint.ts";
 import { type CleanerCheckpoint, cleanerCheckpointFile } from "../side_files/cleaner_checkpoint.ts";
 import { manifestFile } from "../side_files/manifest.ts";
 import { snapshotFile } from "../side_files/producer_snapshot.ts";
-import type { ProducerEntry, UndecidedRange } from "../side_files/producer_state.ts";
+import type { UndecidedRange } from "../side_files/producer_state.ts";
+import type { ProducerEntry } from "../side_files/producer_table.ts";
 import { checkpointFile } from "../side_files/recovery_checkpoint.ts";
 
 /** The evidence by which a copy of the log recognizes a segment's files. */

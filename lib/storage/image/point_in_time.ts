@@ -24,7 +24,7 @@ import { RecordsFault } from "../../protocol/records/fault.ts";
 import { buildBatch, recordsOf } from "../../protocol/records/record.ts";
 import type { FoundRecord } from "../log/log_lookup.ts";
 import type { ReadOutcome, ReadRequest } from "../log/log_reader.ts";
-import type { ProducerEntry } from "../side_files/producer_state.ts";
+import type { ProducerEntry } from "../side_files/producer_table.ts";
 import { type DetachOptions, isIndexName, isInTransaction, type LogImage } from "./log_image.ts";
 
 /** The image, opened as a log. */

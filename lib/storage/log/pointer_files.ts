@@ -9,22 +9,23 @@ import { settleAll } from "../../base/async/settle_all.ts";
 import { type WalPointer, walPointerName } from "../../partition_state.ts";
 import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import { emptyFile, type Fence, type NewFile, syncedFile } from "../../volume/fence.ts";
+import { encodeLabel, type WalLabel } from "../wal/wal_entry.ts";
 
 export class PointerFiles {
   /** The offset in the name of the copy; null if there is none. */
   copyOffset: number | null = null;
-  /** The files that may exist. */
-  readonly #paths = new Set<string>();
+  /** The files that may exist, by the offset in their name. The pointer has none. */
+  #files: readonly (number | undefined)[] = [];
   readonly #copyChanges = new Mutex();
 
   constructor(
     private readonly fence: Fence,
     private readonly pointer: WalPointer,
-    private readonly label: Uint8Array,
+    private readonly label: WalLabel,
   ) {}
 
   get mayExist(): boolean {
-    return this.#paths.size > 0;
+    return this.#files.length > 0;
   }
 
   /** Resolves when no change of the copy is in flight. */
@@ -34,7 +35,9 @@ export class PointerFiles {
 
   /** Creates the pointer and, with `copyOffset`, its copy. Durable when it resolves. @throws {DiskError} */
   async create(copyOffset: number | null): Promise<void> {
-    await this.#add([emptyFile(this.#pathOf()), ...copyOffset === null ? [] : [this.#copy(copyOffset)]]);
+    const copies = copyOffset === null ? [] : [copyOffset];
+    this.#files = this.#files.concat(undefined, copies);
+    await this.fence.add([emptyFile(this.#pathOf()), ...copies.map((offset) => this.#copy(offset))]);
     // Another broker may sweep this WAL after a crash, and drops the entries of a partition in which it lists no pointer.
     await this.fence.sync({ skipsVisibility: false });
     this.copyOffset = copyOffset;
@@ -46,12 +49,12 @@ export class PointerFiles {
     return this.#copyChanges.run(async () => {
       const former = this.copyOffset;
       this.copyOffset = null;
-      if (former === null) await this.#add([this.#lateCopy(offset)]);
+      if (!this.#files.includes(offset)) this.#files = this.#files.concat(offset);
+      if (former === null) await this.fence.add([this.#lateCopy(offset)]);
       else {
         // Needs no sync: the former name is still true.
-        this.#paths.add(this.#pathOf(offset));
         await this.fence.move(this.#pathOf(former), this.#pathOf(offset));
-        this.#paths.delete(this.#pathOf(former));
+        this.#files = this.#files.toSpliced(this.#files.indexOf(former), 1);
       }
       this.copyOffset = offset;
     }).catch(ignoreDiskError);
@@ -60,19 +63,14 @@ export class PointerFiles {
   /** The files may survive a crash. @throws {DiskError} */
   async remove(): Promise<void> {
     await this.settled;
-    const paths = [...this.#paths];
-    this.#paths.clear();
+    const paths = this.#files.map((offset) => this.#pathOf(offset));
+    this.#files = [];
     this.copyOffset = null;
     await settleAll(paths.map((path) => this.fence.removeObsolete(path)));
   }
 
-  #add(files: readonly NewFile[]): Promise<void> {
-    for (const { path } of files) this.#paths.add(path);
-    return this.fence.add(files);
-  }
-
   #copy(offset: number): NewFile {
-    return syncedFile({ path: this.#pathOf(offset), bytes: this.label });
+    return syncedFile({ path: this.#pathOf(offset), bytes: encodeLabel(this.label) });
   }
 
   /**
@@ -84,7 +82,7 @@ export class PointerFiles {
       path: this.#pathOf(offset),
       create: async (temporary, disk) => {
         const handle = await disk.open(temporary, "create");
-        await handle.write(0, this.label).finally(() => handle.close());
+        await handle.write(0, encodeLabel(this.label)).finally(() => handle.close());
       },
     };
   }

@@ -32,11 +32,12 @@ export class LogDamage {
   healingFailure: string | null = null;
   /** The ranges of one kind are ascending and disjoint. */
   #ranges: readonly (OffsetRange & { readonly kind: DamageKind })[] = [];
+  readonly backup: LogBackup | undefined;
+  readonly #onSuspect: (() => void) | undefined;
 
-  constructor(private readonly options: DamageOptions) {}
-
-  get backup(): LogBackup | undefined {
-    return this.options.backup;
+  constructor({ backup, onSuspect }: DamageOptions) {
+    this.backup = backup;
+    this.#onSuspect = onSuspect;
   }
 
   /** Whether retention, compaction and tiering must pause: a segment awaits healing, and the last attempt has not failed. */
@@ -81,9 +82,9 @@ export class LogDamage {
 
   /** Asks for a segment to be examined. */
   suspect({ baseOffset }: Segment): void {
-    if (this.options.onSuspect === undefined) return;
+    if (this.#onSuspect === undefined) return;
     this.add("suspect", [{ firstOffset: baseOffset, endOffset: baseOffset + 1 }]);
-    this.options.onSuspect();
+    this.#onSuspect();
   }
 
   /** Records that a read has found offsets of a segment lost. If that is news, the segment becomes suspect. */

@@ -9,26 +9,37 @@
 /** Chunk sizes grow up to this, so a quiet log uses little memory and a busy one gets large writes. */
 const MAX_CHUNK_BYTES = 1 << 20;
 const MIN_CHUNK_BYTES = 1 << 8;
-const MIN_REUSED_BYTES = 1 << 12;
+/** Chunks grow up to this however many logs there are. Smaller ones would cost more in objects than they save in bytes. */
+const PAGE_BYTES = 1 << 12;
 /** Adjacent chunks are copied into one write of up to this size, which costs less than a write for each. */
 const JOINED_BYTES = 256 * 1024;
 
-interface Chunk {
-  readonly owner: MemoryTail;
+class Chunk {
+  owner: MemoryTail | null = null;
   /** Position of the chunk's first byte in the segment. */
-  readonly position: number;
-  readonly bytes: Uint8Array;
+  position = 0;
   /** Bytes used. */
-  length: number;
+  length = 0;
   /** Whether all used bytes are written, so that the chunk is only a cache. */
-  isWritten: boolean;
+  isWritten = false;
+  /** The neighbors in the tail. */
+  previous: Chunk | null = null;
+  next: Chunk | null = null;
   /** The neighbors in the list of written chunks. */
-  older: Chunk | null;
-  newer: Chunk | null;
+  older: Chunk | null = null;
+  newer: Chunk | null = null;
+
+  constructor(readonly bytes: Uint8Array) {}
 }
 
 function powerOfTwoUpTo(size: number): number {
   return 2 ** (31 - Math.clz32(size));
+}
+
+/** Rounds a size up to one that chunks are reused in: a power of two, or a quarter, half or three quarters more. */
+function sizeClassOf(size: number): number {
+  const step = powerOfTwoUpTo(size) / 4;
+  return size > MAX_CHUNK_BYTES ? size : Math.ceil(size / step) * step;
 }
 
 /** Limits the cached and the unwritten bytes of a set of tails. */
@@ -41,10 +52,10 @@ export class TailMemory {
   #oldest: Chunk | null = null;
   #newest: Chunk | null = null;
   /**
-   * Buffers for reuse, by their size, which is a power of two. A new buffer costs page faults, and later a major
-   * garbage collection. Held weakly, so that the memory of a burst is freed.
+   * Chunks for reuse, by their size. A chunk outlives V8's young generation, so each new one costs page faults, and
+   * brings the next major garbage collection nearer. The lists are held weakly, so that the memory of a burst is freed.
    */
-  readonly #spare = new Map<number, WeakRef<Uint8Array>[]>();
+  readonly #spare = new Map<number, WeakRef<Chunk[]>>();
   #cachedBytes = 0;
   #pendingBytes = 0;
   /** Resolves when the pending bytes drop below their limit; null if no caller is waiting. */
@@ -77,25 +88,26 @@ export class TailMemory {
     this.#full = null;
   }
 
-  /** Returns memory for at least `needed` bytes, after a chunk of `before` bytes. For {@link MemoryTail} only. */
-  allocate(needed: number, before: number): Uint8Array {
+  /** Returns a chunk for at least `needed` bytes, after a chunk of `before` bytes. For {@link MemoryTail} only. */
+  allocate(needed: number, before: number): Chunk {
     // Each tail's last chunk may be almost empty. Limit its size, so that all tails waste at most the cache's size.
-    const limit = Math.min(MAX_CHUNK_BYTES, Math.floor(this.maxCachedBytes / this.holders));
+    const limit = Math.min(MAX_CHUNK_BYTES, Math.max(PAGE_BYTES, Math.floor(this.maxCachedBytes / this.holders)));
     const wanted = Math.max(MIN_CHUNK_BYTES, Math.min(limit, 2 * Math.max(before, needed)));
-    return this.take(Math.max(needed, powerOfTwoUpTo(wanted)));
+    return this.take(sizeClassOf(Math.max(needed, powerOfTwoUpTo(wanted))));
   }
 
-  /** Returns a buffer with any content. For {@link MemoryTail} only. */
-  take(size: number): Uint8Array {
-    return this.#spare.get(size)?.pop()?.deref() ?? new Uint8Array(size);
+  /** Returns a chunk whose bytes have any content. For {@link MemoryTail} only. */
+  take(size: number): Chunk {
+    return this.#spare.get(size)?.deref()?.pop() ?? new Chunk(new Uint8Array(size));
   }
 
-  /** Takes back a buffer that nothing refers to. For {@link MemoryTail} only. */
-  giveBack(bytes: Uint8Array): void {
-    const size = bytes.length;
-    if (size < MIN_REUSED_BYTES || size > MAX_CHUNK_BYTES || size !== powerOfTwoUpTo(size)) return;
-    if (!this.#spare.has(size)) this.#spare.set(size, []);
-    this.#spare.get(size)!.push(new WeakRef(bytes));
+  /** Takes back a chunk that nothing refers to. For {@link MemoryTail} only. */
+  giveBack(chunk: Chunk): void {
+    const size = chunk.bytes.length;
+    if (size > MAX_CHUNK_BYTES) return;
+    let spare = this.#spare.get(size)?.deref();
+    if (spare === undefined) this.#spare.set(size, new WeakRef(spare = []));
+    if (spare.length * size <= this.maxCachedBytes) spare.push(chunk);
   }
 
   /** Makes a chunk evictable, and evicts the oldest. For {@link MemoryTail} only. */
@@ -108,8 +120,8 @@ export class TailMemory {
     while (this.#cachedBytes > this.maxCachedBytes) {
       const oldest = this.#oldest!;
       this.uncache(oldest);
-      oldest.owner.dropFirst();
-      this.giveBack(oldest.bytes);
+      oldest.owner!.dropFirst();
+      this.giveBack(oldest);
     }
   }
 
@@ -134,9 +146,10 @@ export class TailMemory {
 
 export class MemoryTail {
   readonly #memory: TailMemory;
-  #chunks: Chunk[] = [];
-  /** The last chunk and the first chunk's position, cached so that an append or a commit touches no other chunk. */
+  /** The ends of the list of chunks. */
+  #first: Chunk | null = null;
   #last: Chunk | null = null;
+  /** That of the first chunk, cached so that an append or a commit touches only the last. */
   #firstPosition = Infinity;
   /** Segment size, including unwritten bytes. */
   #endPosition: number;
@@ -168,11 +181,14 @@ export class MemoryTail {
     let chunk = this.#last;
     if (chunk === null) memory.holders++;
     if (chunk === null || chunk.length + size > chunk.bytes.byteLength) {
-      const allocated = memory.allocate(size, chunk?.bytes.byteLength ?? 0);
-      const position = this.#endPosition;
-      chunk = { owner: this, position, bytes: allocated, length: 0, isWritten: false, older: null, newer: null };
-      this.#chunks.push(chunk);
-      this.#chunksChanged();
+      chunk = memory.allocate(size, chunk?.bytes.byteLength ?? 0);
+      chunk.owner = this;
+      chunk.position = this.#endPosition;
+      chunk.length = 0;
+      chunk.previous = this.#last;
+      if (this.#last === null) this.#beginAt(chunk);
+      else this.#last.next = chunk;
+      this.#last = chunk;
     }
     memory.uncache(chunk);
     chunk.bytes.set(bytes, chunk.length);
@@ -191,7 +207,7 @@ export class MemoryTail {
 
   /** Lets `change` modify the batch at `position` in place. The batch must be in memory. */
   alter(position: number, change: (bytes: Uint8Array, start: number) => void): void {
-    const chunk = this.#chunks[this.#chunkIndexAt(position)];
+    const chunk = this.#chunkAt(position);
     change(chunk.bytes, position - chunk.position);
   }
 
@@ -205,12 +221,16 @@ export class MemoryTail {
     const endOf = ({ position, length }: Chunk) => Math.min(position + length, endPosition);
     while (this.#writtenPosition < endPosition) {
       const from = this.#writtenPosition;
-      const [first, ...later] = this.#chunks.slice(this.#chunkIndexAt(from));
-      const joined = later.filter((chunk) => chunk.position < endPosition && endOf(chunk) - from <= JOINED_BYTES);
+      const first = this.#chunkAt(from);
+      const joined: Chunk[] = [];
+      for (let { next } = first; next !== null; next = next.next) {
+        if (next.position >= endPosition || endOf(next) - from > JOINED_BYTES) break;
+        joined.push(next);
+      }
       const to = endOf(joined.at(-1) ?? first);
       let bytes = first.bytes.subarray(from - first.position, to - first.position);
-      const copy = joined.length > 0 ? this.#memory.take(JOINED_BYTES) : null;
-      if (copy !== null) this.read(from, bytes = copy.subarray(0, to - from));
+      const copy = joined.length > 0 ? this.#memory.take(sizeClassOf(to - from)) : null;
+      if (copy !== null) this.read(from, bytes = copy.bytes.subarray(0, to - from));
       await write(from, bytes);
       if (copy !== null) this.#memory.giveBack(copy);
       if (to <= this.#writtenPosition) return; // closed meanwhile
@@ -226,11 +246,9 @@ export class MemoryTail {
 
   /** Fills `into` with the bytes at `position`. Returns false unless the whole range is in memory. */
   read(position: number, into: Uint8Array): boolean {
-    const chunks = this.#chunks;
     if (!this.holds(position) || position + into.byteLength > this.#endPosition) return false;
-    let at = this.#chunkIndexAt(position);
-    for (let done = 0; done < into.byteLength; at++) {
-      const { position: start, bytes, length } = chunks[at];
+    for (let done = 0, chunk = this.#chunkAt(position); done < into.byteLength; chunk = chunk.next!) {
+      const { position: start, bytes, length } = chunk;
       const from = position + done - start;
       const piece = bytes.subarray(from, Math.min(length, from + into.byteLength - done));
       into.set(piece, done);
@@ -241,17 +259,23 @@ export class MemoryTail {
 
   /** Evicts the first chunk. For {@link TailMemory} only. */
   dropFirst(): void {
-    this.#chunks.shift();
-    this.#chunksChanged();
-    if (this.#chunks.length === 0) this.#memory.holders--;
+    const first = this.#first!;
+    this.#beginAt(first.next);
+    first.owner = first.next = null;
+    if (this.#first !== null) this.#first.previous = null;
+    else {
+      this.#last = null;
+      this.#memory.holders--;
+    }
   }
 
   /** Drops all data, including unwritten data. */
   close(): void {
-    if (this.#chunks.length > 0) this.#memory.holders--;
-    for (const chunk of this.#chunks) this.#memory.uncache(chunk);
-    this.#chunks = [];
-    this.#chunksChanged();
+    // The chunks are not reused, since a write may still be reading them.
+    while (this.#first !== null) {
+      this.#memory.uncache(this.#first);
+      this.dropFirst();
+    }
     this.#written(this.#endPosition);
   }
 
@@ -261,14 +285,14 @@ export class MemoryTail {
     this.#writtenPosition = position;
   }
 
-  #chunksChanged(): void {
-    this.#last = this.#chunks.at(-1) ?? null;
-    this.#firstPosition = this.#chunks[0]?.position ?? Infinity;
+  #beginAt(chunk: Chunk | null): void {
+    this.#first = chunk;
+    this.#firstPosition = chunk?.position ?? Infinity;
   }
 
-  #chunkIndexAt(position: number): number {
-    let at = this.#chunks.length - 1;
-    while (this.#chunks[at].position > position) at--;
-    return at;
+  #chunkAt(position: number): Chunk {
+    let chunk = this.#last!;
+    while (chunk.position > position) chunk = chunk.previous!;
+    return chunk;
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Sparse index of one segment, from offsets to byte positions, as two growing typed arrays.
+ * Sparse index of one segment, from offsets to byte positions, in a growing typed array.
  *
  * File `<stem>.index`, big-endian, 8 bytes an entry, as in Apache Kafka:
  *
@@ -22,8 +22,8 @@ export interface IndexBounds {
 }
 
 export class OffsetIndex {
-  #offsets = NO_ENTRIES;
-  #positions = NO_ENTRIES;
+  /** The offset and the position of each entry, in turn. */
+  #entries = NO_ENTRIES;
   #count = 0;
 
   get count(): number {
@@ -37,41 +37,45 @@ export class OffsetIndex {
 
   /** Returns the relative last offset of the batch of entry `i`. */
   relativeOffsetAt(i: number): number {
-    return this.#offsets[i];
+    return this.#entries[2 * i];
   }
 
   /** Returns the position of the batch of entry `i`. */
   positionAt(i: number): number {
-    return this.#positions[i];
+    return this.#entries[2 * i + 1];
   }
 
   /** Position of the last entry; -1 when there is none. */
   get lastPosition(): number {
-    return this.#count === 0 ? -1 : this.#positions[this.#count - 1];
+    return this.#count === 0 ? -1 : this.positionAt(this.#count - 1);
   }
 
   get lastEntry(): [relativeOffset: number, position: number] | undefined {
-    return this.#count === 0 ? undefined : [this.#offsets[this.#count - 1], this.lastPosition];
+    return this.#count === 0 ? undefined : [this.relativeOffsetAt(this.#count - 1), this.lastPosition];
   }
 
   /** Adds an entry. Ignores it unless both columns increase. */
   add(relativeOffset: number, position: number): void {
     const count = this.#count;
-    if (count > 0 && (relativeOffset <= this.#offsets[count - 1] || position <= this.#positions[count - 1])) return;
-    if (count === this.#offsets.length) this.#grow();
-    this.#offsets[count] = relativeOffset;
-    this.#positions[count] = position;
+    if (count > 0 && (relativeOffset <= this.relativeOffsetAt(count - 1) || position <= this.positionAt(count - 1))) {
+      return;
+    }
+    if (2 * count === this.#entries.length) this.#grow();
+    this.#entries[2 * count] = relativeOffset;
+    this.#entries[2 * count + 1] = position;
     this.#count = count + 1;
   }
 
   /** Returns the last entry whose batch ends at or before `relativeOffset`, or -1. */
   floorByOffset(relativeOffset: number): number {
-    return floor(this.#offsets, this.#count, relativeOffset);
+    return this.#floor(0, relativeOffset);
   }
 
   /** Drops the entries outside `bounds`. */
   truncate(bounds: IndexBounds): void {
-    while (this.#count > 0 && !within(bounds, this.#offsets[this.#count - 1], this.#positions[this.#count - 1])) {
+    while (
+      this.#count > 0 && !within(bounds, this.relativeOffsetAt(this.#count - 1), this.positionAt(this.#count - 1))
+    ) {
       this.#count--;
     }
   }
@@ -80,9 +84,9 @@ export class OffsetIndex {
   thinned(intervalBytes: number, endPosition: number): OffsetIndex {
     const index = new OffsetIndex();
     for (let position = intervalBytes;; position = index.lastPosition + intervalBytes) {
-      const i = floor(this.#positions, this.#count, position - 1) + 1;
-      if (i === this.#count || this.#positions[i] >= endPosition) return index;
-      index.add(this.#offsets[i], this.#positions[i]);
+      const i = this.#floor(1, position - 1) + 1;
+      if (i === this.#count || this.positionAt(i) >= endPosition) return index;
+      index.add(this.relativeOffsetAt(i), this.positionAt(i));
     }
   }
 
@@ -91,8 +95,8 @@ export class OffsetIndex {
     const bytes = new Uint8Array((this.#count - fromEntry) * ENTRY_BYTES);
     const view = new DataView(bytes.buffer);
     for (let i = fromEntry, at = 0; i < this.#count; i++, at += ENTRY_BYTES) {
-      view.setUint32(at, this.#offsets[i]);
-      view.setUint32(at + 4, this.#positions[i]);
+      view.setUint32(at, this.relativeOffsetAt(i));
+      view.setUint32(at + 4, this.positionAt(i));
     }
     return bytes;
   }
@@ -113,27 +117,24 @@ export class OffsetIndex {
   }
 
   #grow(): void {
-    const offsets = new Uint32Array(this.#count * 2 || 2);
-    const positions = new Uint32Array(this.#count * 2 || 2);
-    offsets.set(this.#offsets);
-    positions.set(this.#positions);
-    this.#offsets = offsets;
-    this.#positions = positions;
+    const entries = new Uint32Array(this.#entries.length * 2 || 4);
+    entries.set(this.#entries);
+    this.#entries = entries;
+  }
+
+  /** Returns the last entry whose offset (column 0) or position (column 1) is at most `wanted`, or -1. */
+  #floor(column: 0 | 1, wanted: number): number {
+    let low = 0;
+    let high = this.#count;
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if (this.#entries[2 * middle + column] <= wanted) low = middle + 1;
+      else high = middle;
+    }
+    return low - 1;
   }
 }
 
 function within(bounds: IndexBounds, relativeOffset: number, position: number): boolean {
   return relativeOffset < bounds.endRelativeOffset && position < bounds.endPosition;
-}
-
-/** Returns the index of the last value ≤ `wanted` among the first `count` ascending values, or -1. */
-function floor(values: Uint32Array, count: number, wanted: number): number {
-  let low = 0;
-  let high = count;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (values[middle] <= wanted) low = middle + 1;
-    else high = middle;
-  }
-  return low - 1;
 }

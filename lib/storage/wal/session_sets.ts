@@ -2,7 +2,6 @@
 
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { assert } from "../../base/errors.ts";
-import { decodeLabel } from "./wal_entry.ts";
 import type { EntriesNeeded, LeftEntries } from "./wal_files.ts";
 import { ASKED_AT_ONCE, type WalFolder } from "./wal_folder.ts";
 import type { LogInSet, WalLog } from "./wal_log.ts";
@@ -65,7 +64,7 @@ export class SessionSets {
     const sets = [...this.#sets].filter(([sequence]) => sequence <= last);
     for (const [sequence, { logs }] of sets) {
       await mapLimited([...logs], ASKED_AT_ONCE, async ([logId, inSet]) => {
-        const entries = { ...decodeLabel(inSet.log.label), walId: this.walId, logId, sequence };
+        const entries = { ...inSet.log.label, walId: this.walId, logId, sequence };
         if (needsWriteBack(inSet) && !await areNeeded(entries)) logs.delete(logId);
       });
     }

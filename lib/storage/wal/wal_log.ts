@@ -1,7 +1,7 @@
 /** What the write-ahead log needs from a partition's log. `log/log_wal.ts` implements this interface. */
 
 import type { Segment } from "../segment/segment.ts";
-import type { SegmentPiece } from "./wal_entry.ts";
+import type { SegmentPiece, WalLabel } from "./wal_entry.ts";
 
 /** One log's new batches in a WAL commit. They are copied from the segment's memory tail when the commit begins. */
 export interface CommittedPiece extends SegmentPiece {
@@ -16,12 +16,12 @@ export interface LogInSet {
   /** Once the log is closed, only its label and flushed offset are kept, so that the log's memory can be freed. */
   log: WalLog | Pick<WalLog, "label" | "flushedOffset">;
   /** The offset after the log's last entry in the set. */
-  readonly endOffset: number;
+  endOffset: number;
 }
 
 export interface WalLog {
   readonly id: number;
-  readonly label: Uint8Array;
+  readonly label: WalLabel;
   /** The log's segments are synced below this offset. */
   readonly flushedOffset: number;
   /** Monotonic; see `segment_visits.ts`. */

@@ -92,6 +92,10 @@ export class GuardedDisk implements Disk {
   readonly #leases: IoQueue;
   readonly #control: IoQueue;
   readonly #hung = new Set<Operation<unknown>>();
+  readonly #guard: HandleGuard<Route> = {
+    run: (route, operation, mayRepeat) => this.#retrying(route, mayRepeat, () => route.threads.run(operation)),
+    closed: () => this.descriptors.closed(),
+  };
   /** See {@link neverRecreate}. */
   #clusterFolder: string | null = null;
 
@@ -183,12 +187,8 @@ export class GuardedDisk implements Disk {
     const route = this.#routeOf(path);
     const { descriptors } = this;
     if (mode.startsWith("create")) route.space.created();
-    const guard: HandleGuard = {
-      scope: route.scope,
-      run: (operation, mayRepeat) => this.#retrying(route, mayRepeat, () => route.threads.run(operation)),
-      closed: () => descriptors.closed(),
-    };
-    const run = async (pool: Disk) => new GuardedHandle(await pool.open(path, mode, hints), pool, mode, guard);
+    const run = async (pool: Disk) =>
+      new GuardedHandle(await pool.open(path, mode, hints), pool, mode, route, this.#guard);
     const open = () => route.threads.run({ name: "open", path, scope: route.scope, ifHung: "refuse", run });
     return this.#retrying(route, true, () => descriptors.open(open, route.isClusterState));
   }
@@ -241,7 +241,7 @@ export class GuardedDisk implements Disk {
 
   #call<T>(name: string, path: string, ifHung: Operation<T>["ifHung"], run: Operation<T>["run"], mayRepeat = true) {
     const route = this.#routeOf(path);
-    return this.#retrying(route, mayRepeat, () => route.threads.run({ name, path, scope: route.scope, ifHung, run }));
+    return this.#guard.run(route, { name, path, scope: route.scope, ifHung, run }, mayRepeat);
   }
 
   #retrying<T>(route: Route, mayRepeat: boolean, run: () => Promise<T>): Promise<T> {

@@ -12,15 +12,14 @@ import type { DiskPool } from "../disk/disk_thread.ts";
 import type { Operation } from "./io_queue.ts";
 
 /** What a handle needs from the disk that opened it. */
-export interface HandleGuard {
-  readonly scope: string;
+export interface HandleGuard<Route> {
   /** @param mayRepeat whether the operation may be retried after it found no space */
-  run<T>(operation: Operation<T>, mayRepeat: boolean): Promise<T>;
+  run<T>(route: Route, operation: Operation<T>, mayRepeat: boolean): Promise<T>;
   closed(): void;
 }
 
 /** The handle that `GuardedDisk.open` returns. */
-export class GuardedHandle implements FileHandle {
+export class GuardedHandle<Route extends { readonly scope: string }> implements FileHandle {
   readonly path: string;
   readonly #handles = new Map<DiskPool, FileHandle>();
   readonly #mutex = new Mutex();
@@ -31,7 +30,8 @@ export class GuardedHandle implements FileHandle {
     handle: FileHandle,
     private pool: DiskPool,
     private readonly mode: OpenMode,
-    private readonly guard: HandleGuard,
+    private readonly route: Route,
+    private readonly guard: HandleGuard<Route>,
   ) {
     this.path = handle.path;
     this.#handles.set(pool, handle);
@@ -86,12 +86,12 @@ export class GuardedHandle implements FileHandle {
   }
 
   #exclusively<T>(name: string, run: (pool: DiskPool) => Promise<T>): Promise<T> {
-    const { path, guard } = this;
+    const { path, route, guard } = this;
     return this.#mutex.run(() => {
       // Retry a write after ENOSPC only if all earlier writes are synced. On NFS, the error may belong to an earlier
       // write, and a successful retry would hide that loss.
       const mayRepeat = name === "write" && !this.#isUnsynced;
-      return guard.run({ name, path, scope: guard.scope, ifHung: "wait", preferred: this.pool, run }, mayRepeat);
+      return guard.run(route, { name, path, scope: route.scope, ifHung: "wait", preferred: this.pool, run }, mayRepeat);
     });
   }
 

@@ -19,7 +19,8 @@ import { MAX_TOPIC_NAME_LENGTH } from "../../../cluster/topics/topic_name.ts";
 import type { ClientLibrary } from "../../../network/server/client_library.ts";
 import { baseSequence, HEADER_BYTES, magic, producerEpoch, producerId } from "../../../protocol/records/batch.ts";
 import type { PartitionLog } from "../../../storage/partition_log.ts";
-import { expectedSequence, type ProducerEntry } from "../../../storage/side_files/producer_state.ts";
+import { expectedSequence } from "../../../storage/side_files/producer_state.ts";
+import type { ProducerRow } from "../../../storage/side_files/producer_table.ts";
 
 /** The producers' default delivery timeout. After it, a producer gives up on the batch and continues. */
 const MEMORY_MS = 120_000;
@@ -103,7 +104,7 @@ export class AwaitedRetries {
  * Returns whether appending `batch` might skip sequence numbers. The log's producer state decides, because the rejected
  * batch may have been appended after all, for example by another leader.
  */
-function mayLeaveGap(batch: BatchOrigin, known: Readonly<ProducerEntry> | undefined): boolean {
+function mayLeaveGap(batch: BatchOrigin, known: Readonly<ProducerRow> | undefined): boolean {
   if (known === undefined) return true;
   return batch.producerEpoch >= known.producerEpoch && isLater(batch.baseSequence, expectedSequence(batch, known));
 }

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { AwaitedRetries, originOf } from "../../../../lib/broker/partitions/clients/awaited_retries.ts";
 import { buildBatch } from "../../../../lib/protocol/records/record.ts";
-import type { ProducerEntry } from "../../../../lib/storage/side_files/producer_state.ts";
+import type { ProducerEntry } from "../../../../lib/storage/side_files/producer_table.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 
 const destination = { topic: "t", index: 0 };
