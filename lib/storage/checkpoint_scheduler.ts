@@ -17,6 +17,8 @@ const MIN_BYTES = 64 * 1024;
 /** Few logs per round get a checkpoint for fewer new bytes than this, or thousands of logs would write constantly. */
 const WORTHWHILE_BYTES = MIB;
 const RATIONED_PER_ROUND = 2;
+/** A round chooses among this many of those logs, in turn, so that its work does not grow with their number. */
+const SAMPLED_PER_ROUND = 128;
 /** A busy log must grow by this many times its last checkpoint's size before the next: encoding blocks the thread. */
 const MIN_GAIN = 16;
 const AT_ONCE = 8;
@@ -48,6 +50,9 @@ export class CheckpointScheduler {
   /** The sum over all open logs. */
   uncheckpointedBytes = 0;
   readonly #candidates = new Map<ScheduledLog, Candidate>();
+  /** The candidates with {@link WORTHWHILE_BYTES}. The budget limits their number. */
+  readonly #large = new Set<ScheduledLog>();
+  #unsampled = this.#candidates.values();
   /** The takeover time of each log whose cleanup (`PartitionLog.tidy`) is still to run; oldest first. */
   readonly #untidy = new Map<ScheduledLog, number>();
   #lastTakeoverMs = 0;
@@ -65,8 +70,11 @@ export class CheckpointScheduler {
   /** Notes that a log's `uncheckpointedBytes` have changed by `deltaBytes`. */
   count(log: ScheduledLog, deltaBytes: number): void {
     this.uncheckpointedBytes += deltaBytes;
-    if (log.uncheckpointedBytes < MIN_BYTES) this.#candidates.delete(log);
+    const bytes = log.uncheckpointedBytes;
+    if (bytes < MIN_BYTES) this.#candidates.delete(log);
     else if (!this.#candidates.has(log)) this.#candidates.set(log, { log, bytes: 0, changedMs: 0, notBeforeMs: 0 });
+    if (bytes >= WORTHWHILE_BYTES) this.#large.add(log);
+    else if (deltaBytes < 0) this.#large.delete(log);
     this.#updateTimer();
   }
 
@@ -74,6 +82,7 @@ export class CheckpointScheduler {
   remove(log: ScheduledLog): void {
     this.uncheckpointedBytes -= log.uncheckpointedBytes;
     this.#candidates.delete(log);
+    this.#large.delete(log);
     this.#untidy.delete(log);
     this.#updateTimer();
   }
@@ -97,13 +106,21 @@ export class CheckpointScheduler {
     this.#updateTimer();
   };
 
+  #sample(): Set<Candidate> {
+    const sample = new Set(this.#large.values().map((log) => this.#candidates.get(log)!));
+    for (let left = Math.min(SAMPLED_PER_ROUND, this.#candidates.size); left > 0; left--) {
+      sample.add(this.#unsampled.next().value ?? (this.#unsampled = this.#candidates.values()).next().value!);
+    }
+    return sample;
+  }
+
   #due(): Candidate[] {
     const nowMs = this.clock.monotonicMs();
     const thirdBytes = this.budgetBytes / 3;
     let excessBytes = this.uncheckpointedBytes - this.budgetBytes;
     const quiet: Candidate[] = [];
     const busy: Candidate[] = [];
-    for (const candidate of this.#candidates.values()) {
+    for (const candidate of this.#sample()) {
       const { uncheckpointedBytes: bytes, checkpointBytes } = candidate.log;
       if (candidate.bytes !== bytes) candidate.changedMs = nowMs;
       candidate.bytes = bytes;

@@ -41,6 +41,7 @@ import {
   type ReadOnlyDisk,
   type SyncHints,
 } from "./disk/disk.ts";
+import { writeThrough } from "./disk/write_through.ts";
 
 /** `.owner.<role>.<topic id>.<epoch>.<writer>-<n>` */
 const OWNER_NAME = /^\.owner\.([\w-]+)\.([^.]*)\.(\d+)\.\w+-\w+$/;
@@ -226,6 +227,11 @@ export class Fence implements AsyncDisposable {
    */
   openUnchecked(path: string, mode: "read" | "write"): Promise<FileHandle> {
     return this.#own.explaining(this.#disk.open(path, mode));
+  }
+
+  /** Like {@link open}, a write, a sync and a close. */
+  writeThrough(path: string, position: number, bytes: Uint8Array): Promise<void> {
+    return this.#own.explaining(writeThrough(this.#disk, { path, position, bytes, requiredFolder: this.#own.path }));
   }
 
   /** Puts an empty file at `path`, in place of any other. Durable after {@link sync}. */

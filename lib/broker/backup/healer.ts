@@ -26,7 +26,7 @@ interface HealerOptions extends CopiesOptions {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly partitions: { all(): Iterable<Partition> };
+  readonly partitions: { ailing(): Partition[] };
   /** The partitions add themselves. */
   readonly suspects: Set<Partition>;
 }
@@ -53,7 +53,7 @@ export class Healer {
     if (clock.monotonicMs() < this.#nextRepairCheckMs) return;
     this.#nextRepairCheckMs = clock.monotonicMs() + REPAIR_CHECK_MS;
     for (
-      const partition of [...partitions.all()].filter((one) => one.awaitsRepair || one.servingLog?.lostOffsets.length)
+      const partition of partitions.ailing().filter((one) => one.awaitsRepair || one.servingLog?.lostOffsets.length)
     ) {
       await partition.unlessHung(this.#healIfChanged(partition).catch(ignoreDiskError));
     }
@@ -65,7 +65,7 @@ export class Healer {
    * this ends at the first, and begins with another partition the next time.
    */
   async #reopenFailed(): Promise<void> {
-    const failed = [...this.options.partitions.all()].filter(({ state, failure }) => state === "unopened" && failure);
+    const failed = this.options.partitions.ailing().filter(({ state, failure }) => state === "unopened" && failure);
     for (const partition of failed.sort((a, b) => a.status.sinceMs - b.status.sinceMs)) {
       await partition.opened();
       if (partition.failure !== null) return;

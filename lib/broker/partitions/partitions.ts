@@ -33,6 +33,7 @@ export class Partitions {
     this.#shared = {
       ...options,
       openings: new Map(),
+      ailing: new Set(),
       takeovers: this.takeovers,
       onFirstUse: this.#openAhead,
       onViolation: ({ topic, index }, message) => this.#violation ??= `${topic}/${index}: ${message}`,
@@ -60,6 +61,13 @@ export class Partitions {
 
   *all(): Iterable<Partition> {
     for (const partitions of this.#topics.values()) yield* partitions.values();
+  }
+
+  /** Returns those that are {@link Partition.isAiling}, without looking at all others. */
+  ailing(): Partition[] {
+    const { ailing } = this.#shared;
+    for (const one of ailing) if (!one.isAiling || this.get(one.topic, one.index) !== one) ailing.delete(one);
+    return [...ailing];
   }
 
   /** Starts leading a partition, without opening it yet. Its previous epoch in this process is closed without writing. */

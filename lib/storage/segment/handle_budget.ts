@@ -25,6 +25,10 @@ export class HandleBudget {
     this.#maxOpen = Math.max(1, maxOpen);
   }
 
+  get maxOpen(): number {
+    return this.#maxOpen;
+  }
+
   get open(): number {
     return this.#owners.size;
   }

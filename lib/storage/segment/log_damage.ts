@@ -47,7 +47,7 @@ export class LogDamage {
 
   /** The offsets that consumers cannot read, ascending. */
   get unavailable(): OffsetRange[] {
-    return union([...this.offsets("unreadable"), ...this.offsets("lost")]);
+    return union(this.#ranges.filter(({ kind }) => kind === "unreadable" || kind === "lost"));
   }
 
   offsets(kind: DamageKind): OffsetRange[] {

@@ -12,7 +12,7 @@ const MIN_CHUNK_BYTES = 1 << 8;
 /** Chunks grow up to this however many logs there are. Smaller ones would cost more in objects than they save in bytes. */
 const PAGE_BYTES = 1 << 12;
 /** Adjacent chunks are copied into one write of up to this size, which costs less than a write for each. */
-const JOINED_BYTES = 256 * 1024;
+export const JOINED_BYTES = 256 * 1024;
 
 class Chunk {
   owner: MemoryTail | null = null;

@@ -102,6 +102,14 @@ export interface FileHandle {
   close(): Promise<void>;
 }
 
+/** Opens the file at `path`, refreshes `requiredFolder`, and only then writes `bytes` at `position`, syncs and closes. */
+export interface FileWrite {
+  readonly path: string;
+  readonly requiredFolder: string;
+  readonly position: number;
+  readonly bytes: Uint8Array;
+}
+
 /** A file system. All operations are asynchronous; `disk_thread.ts` keeps network volumes off the event loop. */
 export interface Disk {
   /**
@@ -146,6 +154,8 @@ export interface Disk {
   syncFolder(path: string, hints?: SyncHints): Promise<void>;
   /** Returns the size of the volume at `path`. */
   space(path: string): Promise<VolumeSpace>;
+  /** Offered by a disk that can make all steps of the write in one trip. Callers use `write_through.ts`. */
+  writeThrough?(write: FileWrite): Promise<void>;
 }
 
 export interface VolumeSpace {

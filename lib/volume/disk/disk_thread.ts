@@ -18,6 +18,7 @@ import {
   DiskError,
   type DiskErrorKind,
   type FileHandle,
+  type FileWrite,
   ignoreDiskError,
   type OpenHints,
   type OpenMode,
@@ -26,6 +27,7 @@ import { type MachineLocks, requireDescriptors } from "./machine.ts";
 import { realDisk } from "./real_disk.ts";
 import { SharedBuffers } from "./shared_buffers.ts";
 import { asDiskError } from "./system_errors.ts";
+import { writeThrough } from "./write_through.ts";
 
 /** A thread is blocked if it begins none of its waiting calls between two checks. */
 const CHECK_INTERVAL_MS = 500;
@@ -161,6 +163,14 @@ export class DiskThread {
     };
   }
 
+  /** See `write_through.ts`. */
+  writeThrough({ position, bytes, ...paths }: FileWrite): Promise<void> {
+    const { write } = this.#buffers.methodsFor((_, position, bytes) =>
+      this.call("writeThrough", paths.path, [{ ...paths, position, bytes }])
+    );
+    return write(position, bytes);
+  }
+
   #send(method: DiskCall["method"], args: unknown[], handle?: number, mailbox?: Mailbox): Promise<unknown> {
     return this.#thread.call((id) => ({ id: this.#lastId = id, handle, method, args, mailbox }));
   }
@@ -228,6 +238,18 @@ export function threadDisk(thread: DiskThread, logThread = thread): DiskPool {
     remove: (path, options) => thread.call("remove", path, [path, options]),
     syncFolder: (path, hints) => thread.call("syncFolder", path, [path, hints]),
     space: (path) => thread.call("space", path),
+    writeThrough: (write) => thread.writeThrough(write),
+  };
+}
+
+/** Returns a local disk that leaves {@link Disk.writeThrough} to `thread`, unless that is blocked or cannot start. */
+export function withWriterThread(disk: Disk, thread: DiskThread): DiskPool {
+  return {
+    ...disk,
+    async writeThrough(write) {
+      const isUsable = !thread.isBlocked && await thread.start().then(() => true, () => false);
+      await (isUsable ? thread.writeThrough(write) : writeThrough(disk, write));
+    },
   };
 }
 

@@ -3,17 +3,18 @@
 import { deliver } from "../../base/async/mailbox.ts";
 import { serveCalls } from "../../base/async/thread.ts";
 import { probeDelegations } from "./delegation_probe.ts";
-import { DiskError, type FileHandle, type OpenHints, type OpenMode } from "./disk.ts";
+import { DiskError, type FileHandle, type FileWrite, type OpenHints, type OpenMode } from "./disk.ts";
 import type { DiskCall, DiskFailure } from "./disk_thread.ts";
-import { fileSystemOf } from "./file_system.ts";
+import { type FileSystem, fileSystemOf } from "./file_system.ts";
 import { machineLocks } from "./machine.ts";
 import { openFile, realDisk } from "./real_disk.ts";
 import { asDiskError } from "./system_errors.ts";
+import { writeThrough, writeThroughInline } from "./write_through.ts";
 
-const volume = { ...realDisk, ...machineLocks, probeDelegations };
+const volume = { ...realDisk, ...machineLocks, probeDelegations, writeThrough: write };
 const files = new Map<number, FileHandle>();
 /** Determined at the first open. That is enough, because a thread serves only one data folder. */
-let isOnNfs: boolean | undefined;
+let fileSystem: FileSystem | undefined;
 /** The id of the last call that was begun or withdrawn. */
 let taken: BigInt64Array;
 
@@ -54,6 +55,12 @@ async function execute(call: DiskCall): Promise<unknown> {
   return await Reflect.apply(Reflect.get(target, method), target, args);
 }
 
+async function write(fileWrite: FileWrite): Promise<void> {
+  fileSystem ??= await fileSystemOf(fileWrite.path);
+  const disk = { ...realDisk, open: (path: string) => openFile(path, "write", {}, fileSystem === "nfs") };
+  await (fileSystem === "local" ? writeThroughInline(fileWrite) : writeThrough(disk, fileWrite));
+}
+
 async function open(
   id: number,
   path: string,
@@ -63,8 +70,8 @@ async function open(
 ): Promise<[number, string?]> {
   // After an asynchronous write, Deno closes a duplicate descriptor on this thread. On NFS that close sends the data
   // and waits, so only one file would be written at a time. A synchronous write leaves the sending to the sync.
-  isOnNfs ??= await fileSystemOf(path) === "nfs";
-  const file = await openFile(path, mode, hints, isOnNfs);
+  fileSystem ??= await fileSystemOf(path);
+  const file = await openFile(path, mode, hints, fileSystem === "nfs");
   try {
     const identity = identifies ? await file.identity() : undefined;
     files.set(id, file);

@@ -19,12 +19,14 @@ import {
   type Entry,
   type FileHandle,
   type FileStat,
+  type FileWrite,
   type OpenHints,
   type OpenMode,
   type SyncHints,
 } from "../disk/disk.ts";
 import type { DiskPool } from "../disk/disk_thread.ts";
 import { makeFolderBelow } from "../disk/make_folder_below.ts";
+import { writeThrough } from "../disk/write_through.ts";
 import { CLUSTER_FOLDER, WAL_FOLDER } from "../layout.ts";
 import { Descriptors, SETTLE_MS } from "./descriptors.ts";
 import { FolderSpace } from "./folder_space.ts";
@@ -57,6 +59,8 @@ export interface GuardedDiskOptions {
   readonly config: BrokerConfig;
   /** Used instead of `disk` for leases, unless they have a pool. Shares the threads of `disk`. */
   readonly leaseDisk?: Disk;
+  /** Called for each data folder without a pool. Its result is used instead of `disk`, and shares those threads. */
+  readonly folderDisk?: (() => Disk) | undefined;
   /** The overload of the calling thread. {@link GuardedDisk.awaitShutdown} stops it. */
   readonly overload?: Overload;
   /** Returns `disk` with a new thread pool. If absent, operations wait while all threads of their queue are hung. */
@@ -100,7 +104,7 @@ export class GuardedDisk implements Disk {
   #clusterFolder: string | null = null;
 
   constructor(private readonly options: GuardedDiskOptions) {
-    const { disk, clock, logger, config, leaseDisk, overload, pools, sparePool } = options;
+    const { disk, clock, logger, config, leaseDisk, folderDisk, overload, pools, sparePool } = options;
     const hungMs = config.get("broker.session.timeout.ms");
     const queue = (pool: DiskPool | undefined, threads: number, isQuiet = false, shared = disk) =>
       new IoQueue({
@@ -123,7 +127,10 @@ export class GuardedDisk implements Disk {
     this.#leases = queue(pools?.leases, CONTROL_THREADS, true, leaseDisk);
     this.#control = queue(pools?.control, CONTROL_THREADS, true);
     const threads = Math.max(1, Math.floor((POOL_THREADS - 2 * CONTROL_THREADS) / this.spaces.length));
-    this.#folders = this.spaces.map((space, i) => ({ space, threads: queue(pools?.folders[i], threads) }))
+    this.#folders = this.spaces.map((space, i) => ({
+      space,
+      threads: queue(pools?.folders[i], threads, false, folderDisk?.()),
+    }))
       .sort((a, b) => b.space.folder.length - a.space.folder.length);
   }
 
@@ -237,6 +244,10 @@ export class GuardedDisk implements Disk {
 
   space(path: string): ReturnType<Disk["space"]> {
     return this.#call("space", path, "abandon", (pool) => pool.space(path));
+  }
+
+  writeThrough(write: FileWrite): Promise<void> {
+    return this.#call("write through", write.path, "refuse", (pool) => writeThrough(pool, write), false);
   }
 
   #call<T>(name: string, path: string, ifHung: Operation<T>["ifHung"], run: Operation<T>["run"], mayRepeat = true) {

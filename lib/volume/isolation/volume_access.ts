@@ -2,7 +2,8 @@
  * Decides on which threads a broker or controller uses its data folders.
  *
  * A folder that may be on a network gets disk threads. A local folder does not need them (see `disk/real_disk.ts`), and
- * is spared their memory and two thread hops for each operation.
+ * is spared their memory and two thread hops for each operation. It gets one thread only while it has thousands of
+ * partitions to write back; see `disk/write_through.ts`.
  *
  * On either kind of folder, an overloaded thread blocks for the operations on leases, so that it renews them in time. No
  * other thread renews a lease, so a thread that is stuck loses its leases.
@@ -11,9 +12,10 @@
 import { within } from "../../base/clock.ts";
 import { Overload } from "../../base/overload.ts";
 import { dataFoldersOf } from "../../config/data_folder_settings.ts";
+import { affordableSpareThreads } from "../../config/memory_plan.ts";
 import { blockingDisk } from "../disk/blocking_disk.ts";
 import type { WriteDelegations } from "../disk/delegation_probe.ts";
-import { DiskThread, type DiskThreadOptions, threadDisk, threadLocks } from "../disk/disk_thread.ts";
+import { DiskThread, type DiskThreadOptions, threadDisk, threadLocks, withWriterThread } from "../disk/disk_thread.ts";
 import { fileSystemOf } from "../disk/file_system.ts";
 import { type MachineLocks, machineLocks } from "../disk/machine.ts";
 import { GuardedDisk, type GuardedDiskOptions } from "./guarded_disk.ts";
@@ -56,9 +58,20 @@ export async function accessVolume(
   };
   await Promise.all(starts);
   const sparePool = () => threadDisk(new DiskThread(module, clock, { idleMs: SPARE_IDLE_MS }));
+  const folderDisk = () => withWriterThread(disk, new DiskThread(module, clock, { idleMs: SPARE_IDLE_MS }));
   const leaseDisk = control ? undefined : blockingDisk(disk, overload);
   return {
-    disk: new GuardedDisk({ disk, clock, logger, config, leaseDisk, overload, pools, sparePool }),
+    disk: new GuardedDisk({
+      disk,
+      clock,
+      logger,
+      config,
+      leaseDisk,
+      overload,
+      pools,
+      sparePool,
+      ...affordableSpareThreads(config) > 0 && { folderDisk },
+    }),
     locks: control ? threadLocks(control) : machineLocks,
     delegationProbes: dataFoldersOf(config).flatMap((folder, at) => {
       const thread = threads[at];

@@ -53,6 +53,8 @@ export interface LogMaintenanceOptions {
   readonly cleaning: CleaningExecutor;
   /** Returns whether any data folder is full. */
   isFull?(): boolean;
+  /** Returns whether any data folder is short of space. */
+  isShort?(): boolean;
 }
 
 /** Partitions checked between yields to the event loop: checking an open log may involve no I/O. */
@@ -106,7 +108,9 @@ export class LogMaintenance {
       this.#repeat(() => WHEN_FULL_INTERVAL_MS, async () => {
         if (this.#options.isFull?.()) await this.enforceRetention();
       }),
-      this.#repeat(() => WHEN_FULL_INTERVAL_MS, () => this.#shrinkAll()),
+      this.#repeat(() => WHEN_FULL_INTERVAL_MS, async () => {
+        if (this.#options.isShort?.()) await this.#shrinkAll();
+      }),
       ...config.get("log.cleaner.enable")
         ? [this.#repeat(() => config.get("log.cleaner.backoff.ms"), () => this.compact())]
         : [],
