@@ -101,6 +101,7 @@ export const CI_FILES: Readonly<Record<string, number>> = {
   "tests/slow/upgrade/loss_fixture_test.ts": 30,
   "tests/slow/upgrade/simulation/migration_test.ts": 7,
   "tests/slow/storage/lost_files_test.ts": 45,
+  "tests/slow/storage/many_partitions_test.ts": 30,
 };
 
 /** The other long files, at their full size if they have one, and the longest folders of the quick suite. */

@@ -6,7 +6,7 @@ import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import type { WriteAheadLogs } from "../partitions/write_ahead_logs.ts";
 
 /** The operations whose times are exported. */
-const OPERATIONS = ["sync", "write", "read", "open", "rename", "sync folder"];
+const OPERATIONS = ["sync", "write", "read", "open", "rename", "sync folder", "write through"];
 
 /** Describes each data folder. A number that is not known is -1. */
 export function folderStatus(disk: GuardedDisk, resources: FolderResources, wals: WriteAheadLogs) {

@@ -38,6 +38,7 @@ export interface ReadablePartition {
   readonly readableBytes: number;
   fetchedBytes: number;
   readonly openLog: ReadableLog | null;
+  readonly servingLog?: ReadableLog | null;
   log(): ReadableLog | ErrorCode | Promise<ReadableLog | ErrorCode>;
   watch(watcher: PartitionWatcher): void;
   unwatch(watcher: PartitionWatcher): void;

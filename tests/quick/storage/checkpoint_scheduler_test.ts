@@ -45,6 +45,14 @@ Deno.test("Logs with less than 1 MiB write at most 20 checkpoints a second", asy
   assert.equal(attempts.filter(Boolean).length, 20);
 });
 
+Deno.test("A round looks at few of 10,000 small logs, and still finds the large one among them", async () => {
+  const { logs, attemptsAfter } = scheduled(...Array(10_000).fill(0.1), 12);
+  let looks = 0;
+  for (const log of logs) Object.defineProperty(log, "checkpointBytes", { get: () => ++looks && 100 });
+  assert.equal((await attemptsAfter(100)).at(-1), 1);
+  assert.ok(looks < 200, `${looks} logs`);
+});
+
 Deno.test("A busy log with a large producer snapshot does not write a checkpoint that saves little", async () => {
   const { logs, attemptsAfter } = scheduled(20, 12);
   logs[0].checkpointBytes = 4 * MIB;

@@ -1,10 +1,11 @@
 /**
  * A program that prints the bytes of heap that a partition takes, once eight producers have filled their windows. It needs
- * `--v8-flags=--expose-gc`. An argument names a file for a heap snapshot.
+ * `--v8-flags=--expose-gc`.
  */
 
 import assert from "node:assert/strict";
-import { getHeapStatistics, writeHeapSnapshot } from "node:v8";
+import { setTimeout as sleep } from "node:timers/promises";
+import { getHeapStatistics } from "node:v8";
 import { ErrorCode } from "../../../lib/base/errors.ts";
 import { produceRequest, produceResponse } from "../../../lib/protocol/messages/produce.ts";
 import { buildBatch } from "../../../lib/protocol/records/record.ts";
@@ -31,12 +32,11 @@ async function heapAfterFilling(topic: string): Promise<number> {
     }
   }
   assert.equal((await wire.listOffset(topic, -1)).offset, PRODUCERS * WINDOW_BATCHES);
-  Reflect.get(globalThis, "gc")();
+  // What the last requests hold is freed only in later turns.
+  for (let round = 0; round < 3; round++) await sleep(300).then(() => Reflect.get(globalThis, "gc")());
   return getHeapStatistics().used_heap_size;
 }
 
 // The first topic pays for the compiled code.
 const before = await heapAfterFilling("first");
-if (Deno.args.length > 0) writeHeapSnapshot(`${Deno.args[0]}.before`);
 console.log(Math.round((await heapAfterFilling("second") - before) / PARTITIONS));
-if (Deno.args.length > 0) writeHeapSnapshot(Deno.args[0]);

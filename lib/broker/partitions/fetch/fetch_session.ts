@@ -31,7 +31,7 @@ export interface FetchPartition {
 /** Called when a quiet partition becomes active, with its `readableBytes` from when it became quiet. */
 export type ActivationListener = (partition: ReadablePartition, readableBytes: number) => void;
 
-/** Quiet partitions are read this often, because a log that hangs or stalls notifies no watcher. */
+/** Quiet partitions are checked this often, because a log that hangs or stalls notifies no watcher. */
 const RECHECK_MS = 5000;
 
 /** Returns a partition's key in a session. A session uses either topic names or ids, never both. */
@@ -104,10 +104,11 @@ export class FetchSession implements PartitionWatcher {
    * @param conditions a fingerprint of all else that a read depends on. A change makes all partitions active.
    */
   active(conditions: string, nowMs: number): FetchPartition[] {
-    if (conditions !== this.#conditions || nowMs >= this.#recheckAtMs) {
-      this.#conditions = conditions;
+    if (conditions !== this.#conditions) this.#activateAll();
+    this.#conditions = conditions;
+    if (nowMs >= this.#recheckAtMs) {
       this.#recheckAtMs = nowMs + RECHECK_MS;
-      this.#activateAll();
+      for (const partition of this.#quiet.keys()) if (!partition.servingLog) this.partitionChanged(partition);
     }
     return [...this.#active].sort((a, b) => a.rank - b.rank);
   }

@@ -103,3 +103,25 @@ Deno.test("MemoryTail releases its memory only once if it is closed during a wri
   other.append(new Uint8Array(1_000));
   assert.ok(memory.whenRoom() instanceof Promise);
 });
+
+Deno.test("A steady load on thousands of tails allocates next to no new chunks", async () => {
+  const memory = new TailMemory(1 << 20, 1 << 30);
+  const tails = Array.from({ length: 2000 }, () => new MemoryTail(memory, 0));
+  const random = new SeededRandom(1);
+  const chunks = new Set();
+  const take = memory.take.bind(memory);
+  memory.take = (size) => {
+    const chunk = take(size);
+    chunks.add(chunk);
+    return chunk;
+  };
+  const chunksAfter = async (rounds: number) => {
+    for (let step = 0; step < rounds * tails.length; step++) {
+      for (let i = 0; i < 10; i++) tails[random.below(tails.length)].append(new Uint8Array(random.between(100, 3000)));
+      await tails[step % tails.length].writeOut(() => Promise.resolve());
+    }
+    return chunks.size;
+  };
+  const warm = await chunksAfter(3);
+  assert.ok(await chunksAfter(3) < 1.1 * warm);
+});

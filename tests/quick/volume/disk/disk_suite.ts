@@ -6,6 +6,7 @@
 import assert from "node:assert/strict";
 import { replaceFile } from "../../../../lib/volume/disk/atomic_replace.ts";
 import { type Disk, DiskError, type DiskErrorKind, type FileHandle } from "../../../../lib/volume/disk/disk.ts";
+import { writeThrough } from "../../../../lib/volume/disk/write_through.ts";
 import { readJson, replaceJson } from "../../../support/volumes/json_files.ts";
 
 /** A disk, and an empty folder on it that is the test's own. */
@@ -55,6 +56,18 @@ const cases: Readonly<Record<string, Case>> = {
     assert.equal(text(into.subarray(0, 13)), "hEllo\0\0\0world");
     await handle.close();
     assert.equal(text(await disk.readFile(`${folder}/a`)), "hEllo\0\0\0world");
+  },
+
+  "a write-through needs its file and its folder, and leaves nothing open": async ({ disk, folder, openHandles }) => {
+    const fileWrite = { path: `${folder}/a`, requiredFolder: `${folder}/owner`, position: 2, bytes: bytesOf("LLO!") };
+    await write(disk, fileWrite.path, "hello");
+    await refuses("not-found", () => writeThrough(disk, fileWrite));
+    assert.equal(text(await disk.readFile(fileWrite.path)), "hello");
+    await disk.makeFolder(fileWrite.requiredFolder);
+    await refuses("not-found", () => writeThrough(disk, { ...fileWrite, path: `${folder}/b` }));
+    await writeThrough(disk, fileWrite);
+    assert.equal(text(await disk.readFile(fileWrite.path)), "heLLO!");
+    assert.equal(openHandles(), 0);
   },
 
   "a read ends early only at the end of the file": async ({ disk, folder }) => {

@@ -8,7 +8,7 @@ import { neededWals, partitionStateOf } from "../../../../../lib/partition_state
 import { buildBatch } from "../../../../../lib/protocol/records/record.ts";
 import { CommitBarrier } from "../../../../../lib/storage/commit_barrier.ts";
 import { defaultLogConfig, type LogConfig } from "../../../../../lib/storage/log/log_config.ts";
-import { createResources } from "../../../../../lib/storage/log/resources.ts";
+import { createResources, type StorageResources } from "../../../../../lib/storage/log/resources.ts";
 import { PartitionLog, type TakeOverOptions } from "../../../../../lib/storage/partition_log.ts";
 import { type EntriesNeeded, walFolderOf } from "../../../../../lib/storage/wal/wal_files.ts";
 import { WAL_LIMITS, WalCounters, WriteAheadLog } from "../../../../../lib/storage/wal/write_ahead_log.ts";
@@ -31,6 +31,7 @@ export interface WalWorldOptions {
   /** Default 0: every small commit uses the WAL. */
   readonly visitsPerSecond?: number;
   readonly setBytes?: number;
+  readonly maxOpenHandles?: number;
   /** Default: a sector. */
   readonly blockBytes?: number;
   readonly config?: Partial<LogConfig>;
@@ -134,7 +135,7 @@ export class WalWorld {
 /** One session of a broker. */
 export class WalNode {
   readonly logs: PartitionLog[] = [];
-  readonly resources = createResources();
+  readonly resources: StorageResources;
   readonly counters = new WalCounters();
   readonly barrier: CommitBarrier;
   readonly wal: WriteAheadLog;
@@ -151,6 +152,7 @@ export class WalNode {
       random,
       options: { visitsPerSecond = 0, blockBytes = SECTOR_BYTES, setBytes = 1_000_000, seed = 0 },
     } = world;
+    this.resources = createResources({ maxOpenHandles: world.options.maxOpenHandles });
     this.expedites = seed % 2 === 1;
     this.barrier = new CommitBarrier(clock, () => this.hasSession, () => this.hasSession);
     this.wal = new WriteAheadLog({
