@@ -24,6 +24,7 @@
 
 import { basename, dirname } from "node:path";
 import { settleAll } from "../base/async/settle_all.ts";
+import { EMPTY } from "../base/empty.ts";
 import { assert } from "../base/errors.ts";
 import { temporaryFileName } from "../partition_state.ts";
 import { type Replacement, writeSynced } from "./disk/atomic_replace.ts";
@@ -191,6 +192,12 @@ export class Fence implements AsyncDisposable {
   /** The folder's listing just after the earlier owners were deposed, without the owner folder. */
   get entries(): readonly Entry[] {
     return this.#entries;
+  }
+
+  /** Frees the {@link entries}, except those whose names begin with `prefix`. */
+  keepEntries(prefix: string): void {
+    const kept = this.#entries.filter(({ name }) => name.startsWith(prefix));
+    this.#entries = kept.length > 0 ? kept : EMPTY;
   }
 
   /** Whether this owner found an earlier owner's folder: that owner had crashed, or was still running. */

@@ -1,5 +1,6 @@
 /** What a log knows of its damage. `docs/internals/lost-records.md` says who finds each kind, and what ends it. */
 
+import { EMPTY } from "../../base/empty.ts";
 import { difference, type OffsetRange, union } from "../../base/offset_range.ts";
 import type { Segment } from "./segment.ts";
 
@@ -31,7 +32,7 @@ export class LogDamage {
   /** Why the last attempt to heal has failed, for example because the object store is unavailable. */
   healingFailure: string | null = null;
   /** The ranges of one kind are ascending and disjoint. */
-  #ranges: readonly (OffsetRange & { readonly kind: DamageKind })[] = [];
+  #ranges: readonly (OffsetRange & { readonly kind: DamageKind })[] = EMPTY;
   readonly backup: LogBackup | undefined;
   readonly #onSuspect: (() => void) | undefined;
 
@@ -73,7 +74,7 @@ export class LogDamage {
   }
 
   add(kind: DamageKind, ranges: readonly OffsetRange[]): void {
-    this.#set(kind, union([...this.offsets(kind), ...ranges]));
+    if (ranges.length > 0) this.#set(kind, union([...this.offsets(kind), ...ranges]));
   }
 
   remove(kind: DamageKind, ranges: readonly OffsetRange[]): void {

@@ -1,5 +1,5 @@
 /**
- * Sparse index of one segment, from timestamps to offsets, as two growing typed arrays.
+ * Sparse index of one segment, from timestamps to offsets, in a growing typed array.
  *
  * File `<stem>.timeindex`, big-endian, 12 bytes an entry, as in Apache Kafka:
  *
@@ -16,12 +16,11 @@ import type { IndexBounds } from "./offset_index.ts";
 
 const ENTRY_BYTES = 12;
 /** Shared by all empty indexes, since even an empty typed array takes 200 bytes. */
-const NO_ENTRIES = new Uint32Array(0);
-const NO_TIMESTAMPS = new Float64Array(0);
+const NO_ENTRIES = new Float64Array(0);
 
 export class TimeIndex {
-  #timestamps = NO_TIMESTAMPS;
-  #offsets = NO_ENTRIES;
+  /** The timestamp and the offset of each entry, in turn. */
+  #entries = NO_ENTRIES;
   #count = 0;
 
   get count(): number {
@@ -35,21 +34,21 @@ export class TimeIndex {
 
   /** Largest timestamp indexed, in ms; -1 when there is none. */
   get lastTimestamp(): number {
-    return this.#count === 0 ? -1 : this.#timestamps[this.#count - 1];
+    return this.#count === 0 ? -1 : this.#timestampAt(this.#count - 1);
   }
 
   /** Relative offset of the last entry; -1 when there is none. */
   get lastRelativeOffset(): number {
-    return this.#count === 0 ? -1 : this.#offsets[this.#count - 1];
+    return this.#count === 0 ? -1 : this.#offsetAt(this.#count - 1);
   }
 
   /** Adds an entry. Ignores it unless both columns increase. */
   add(timestamp: number, relativeOffset: number): void {
     const count = this.#count;
-    if (count > 0 && (timestamp <= this.#timestamps[count - 1] || relativeOffset <= this.#offsets[count - 1])) return;
-    if (count === this.#offsets.length) this.#grow();
-    this.#timestamps[count] = timestamp;
-    this.#offsets[count] = relativeOffset;
+    if (count > 0 && (timestamp <= this.#timestampAt(count - 1) || relativeOffset <= this.#offsetAt(count - 1))) return;
+    if (2 * count === this.#entries.length) this.#grow();
+    this.#entries[2 * count] = timestamp;
+    this.#entries[2 * count + 1] = relativeOffset;
     this.#count = count + 1;
   }
 
@@ -62,15 +61,15 @@ export class TimeIndex {
     let high = this.#count;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if (this.#timestamps[middle] < timestamp) low = middle + 1;
+      if (this.#timestampAt(middle) < timestamp) low = middle + 1;
       else high = middle;
     }
-    return low === 0 ? -1 : this.#offsets[low - 1];
+    return low === 0 ? -1 : this.#offsetAt(low - 1);
   }
 
   /** Drops the entries at or past a relative offset. */
   truncate(endRelativeOffset: number): void {
-    while (this.#count > 0 && this.#offsets[this.#count - 1] >= endRelativeOffset) this.#count--;
+    while (this.#count > 0 && this.#offsetAt(this.#count - 1) >= endRelativeOffset) this.#count--;
   }
 
   /** Encodes the entries from `fromEntry` on in the file format. */
@@ -78,8 +77,8 @@ export class TimeIndex {
     const bytes = new Uint8Array((this.#count - fromEntry) * ENTRY_BYTES);
     const view = new DataView(bytes.buffer);
     for (let i = fromEntry, at = 0; i < this.#count; i++, at += ENTRY_BYTES) {
-      view.setBigInt64(at, BigInt(this.#timestamps[i]));
-      view.setUint32(at + 8, this.#offsets[i]);
+      view.setBigInt64(at, BigInt(this.#timestampAt(i)));
+      view.setUint32(at + 8, this.#offsetAt(i));
     }
     return bytes;
   }
@@ -99,12 +98,17 @@ export class TimeIndex {
     return index;
   }
 
+  #timestampAt(i: number): number {
+    return this.#entries[2 * i];
+  }
+
+  #offsetAt(i: number): number {
+    return this.#entries[2 * i + 1];
+  }
+
   #grow(): void {
-    const timestamps = new Float64Array(this.#count * 2 || 2);
-    const offsets = new Uint32Array(this.#count * 2 || 2);
-    timestamps.set(this.#timestamps);
-    offsets.set(this.#offsets);
-    this.#timestamps = timestamps;
-    this.#offsets = offsets;
+    const entries = new Float64Array(this.#entries.length * 2 || 4);
+    entries.set(this.#entries);
+    this.#entries = entries;
   }
 }

@@ -1,5 +1,5 @@
 /**
- * A partition's producers, as rows in one array of numbers. With an object for each producer and each batch, they would be
+ * A partition's producers, as rows in one typed array. With an object for each producer and each batch, they would be
  * a quarter of what the garbage collector has to mark in a broker with thousands of partitions.
  */
 
@@ -30,12 +30,12 @@ export interface ProducerEntry {
 const WINDOW = 5;
 const BATCH_FIELDS = 3;
 const ROW_FIELDS = WINDOW + WINDOW_BATCHES * BATCH_FIELDS;
-/** `push` reserves room for half as many rows again. Smaller tables are copied instead, since there are thousands. */
-const EXACT_ROWS = 32;
+/** A table of up to so many rows is searched without an index. */
+const SMALL_ROWS = 16;
 
 /** A view of one row, valid until a producer is added or deleted. */
 export class ProducerRow implements ProducerEntry {
-  constructor(private readonly fields: number[], private readonly start: number) {}
+  constructor(private readonly fields: Float64Array, private readonly start: number) {}
 
   get producerId(): number {
     return this.fields[this.start];
@@ -102,43 +102,58 @@ export class ProducerRow implements ProducerEntry {
   }
 }
 
+const NO_ROWS = new Float64Array(0);
+
 export class ProducerTable {
-  #fields: number[] = [];
-  /** Where the row of each producer ID starts. */
-  readonly #starts = new Map<number, number>();
+  #fields = NO_ROWS;
+  /** Where the rows end. */
+  #end = 0;
+  /** Where the row of each producer ID starts; null if the table has always been small. */
+  #index: Map<number, number> | null = null;
 
   get size(): number {
-    return this.#starts.size;
+    return this.#end / ROW_FIELDS;
   }
 
   get(producerId: number): ProducerRow | undefined {
-    const start = this.#starts.get(producerId);
+    const start = this.#startOf(producerId);
     return start === undefined ? undefined : new ProducerRow(this.#fields, start);
   }
 
-  /** Returns the rows in the order in which they were added. Producers may be deleted meanwhile. */
-  rows(): IteratorObject<ProducerRow> {
-    return this.#starts.values().map((start) => new ProducerRow(this.#fields, start));
+  *rows(): Generator<ProducerRow> {
+    for (let start = 0; start < this.#end; start += ROW_FIELDS) yield new ProducerRow(this.#fields, start);
   }
 
   /** Adds a producer that the table does not have. Its other fields are −1, and its window is empty. */
   add(producerId: number, producerEpoch: number): ProducerRow {
-    const start = this.#fields.length;
-    const row = [producerId, producerEpoch, ...new Array<number>(ROW_FIELDS - 2).fill(-1)];
-    if (this.size < EXACT_ROWS) this.#fields = this.#fields.concat(row);
-    else this.#fields.push(...row);
-    this.#starts.set(producerId, start);
+    const start = this.#end;
+    if (start === this.#fields.length) this.#resize(2 * start || ROW_FIELDS);
+    if (this.size === SMALL_ROWS) {
+      this.#index ??= new Map(this.rows().map(({ producerId }, at) => [producerId, at * ROW_FIELDS]));
+    }
+    this.#end += ROW_FIELDS;
+    this.#fields.fill(-1, start, this.#end).set([producerId, producerEpoch], start);
+    this.#index?.set(producerId, start);
     return new ProducerRow(this.#fields, start);
   }
 
   /** Deletes a producer that the table has. The last row takes its place. */
   delete(producerId: number): void {
-    const fields = this.#fields;
-    const start = this.#starts.get(producerId)!;
-    const last = fields.length - ROW_FIELDS;
-    this.#starts.set(fields[last], start);
-    this.#starts.delete(producerId);
-    fields.copyWithin(start, last);
-    fields.length = last;
+    const start = this.#startOf(producerId)!;
+    const last = this.#end -= ROW_FIELDS;
+    this.#index?.set(this.#fields[last], start).delete(producerId);
+    this.#fields.copyWithin(start, last, last + ROW_FIELDS);
+    if (4 * last < this.#fields.length) this.#resize(2 * last);
+  }
+
+  #startOf(producerId: number): number | undefined {
+    if (this.#index !== null) return this.#index.get(producerId);
+    for (let start = 0; start < this.#end; start += ROW_FIELDS) if (this.#fields[start] === producerId) return start;
+  }
+
+  #resize(length: number): void {
+    const fields = new Float64Array(length);
+    fields.set(this.#fields.subarray(0, this.#end));
+    this.#fields = fields;
   }
 }

@@ -21,7 +21,8 @@ export interface HandleGuard<Route> {
 /** The handle that `GuardedDisk.open` returns. */
 export class GuardedHandle<Route extends { readonly scope: string }> implements FileHandle {
   readonly path: string;
-  readonly #handles = new Map<DiskPool, FileHandle>();
+  /** The descriptor of each pool. Nearly always there is one, for which a `Map` would be too large. */
+  #handles: readonly { readonly pool: DiskPool; readonly handle: FileHandle }[];
   readonly #mutex = new Mutex();
   #isUnsynced = false;
   #closing: Promise<void> | null = null;
@@ -34,7 +35,7 @@ export class GuardedHandle<Route extends { readonly scope: string }> implements 
     private readonly guard: HandleGuard<Route>,
   ) {
     this.path = handle.path;
-    this.#handles.set(pool, handle);
+    this.#handles = [{ pool, handle }];
   }
 
   read(position: number, into: Uint8Array): Promise<number> {
@@ -80,8 +81,8 @@ export class GuardedHandle<Route extends { readonly scope: string }> implements 
   #use<T>(name: string, run: (handle: FileHandle) => Promise<T>): Promise<T> {
     if (this.#closing !== null) return Promise.reject(new DiskError("closed", name, this.path));
     return this.#exclusively(name, (pool) => {
-      const handle = this.#handles.get(pool);
-      return handle !== undefined && this.#handles.size === 1 ? run(handle) : this.#moveTo(pool, run);
+      const [first] = this.#handles;
+      return first.pool === pool && this.#handles.length === 1 ? run(first.handle) : this.#moveTo(pool, run);
     });
   }
 
@@ -103,26 +104,30 @@ export class GuardedHandle<Route extends { readonly scope: string }> implements 
   }
 
   async #handleIn(pool: DiskPool): Promise<FileHandle> {
-    const present = this.#handles.get(pool);
+    const present = this.#presentIn(pool);
     if (present !== undefined) return present;
     const handle = await pool.open(this.path, this.mode === "read" ? "read" : "write");
     try {
       // Stat the new descriptor first, so that a hung file does not block a thread of the old pool.
-      const isSame = await handle.identity() === await this.#handles.get(this.pool)!.identity();
+      const isSame = await handle.identity() === await this.#presentIn(this.pool)!.identity();
       if (!isSame) throw new DiskError("stale", "reopen", this.path);
     } catch (error) {
       await handle.close();
       throw error;
     }
-    this.#handles.set(pool, handle);
+    this.#handles = [...this.#handles, { pool, handle }];
     return handle;
   }
 
+  #presentIn(pool: DiskPool): FileHandle | undefined {
+    return this.#handles.find((one) => one.pool === pool)?.handle;
+  }
+
   async #closeAllBut(kept: DiskPool | null): Promise<void> {
-    for (const [pool, handle] of this.#handles) {
+    for (const { pool, handle } of this.#handles) {
       // Closing in a blocked pool would hang this operation too, so leave that descriptor to a later operation.
       if (pool === kept || (kept !== null && pool.isBlocked)) continue;
-      this.#handles.delete(pool);
+      this.#handles = this.#handles.filter((one) => one.pool !== pool);
       await handle.close();
     }
   }

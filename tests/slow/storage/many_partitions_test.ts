@@ -9,10 +9,10 @@ import { read, settings, troubleTest, untilEachWritten, writeEach } from "../clu
 
 Deno.test("A partition with eight producers takes at most 8 KB of heap", async () => {
   const program = import.meta.resolve("../../support/brokers/partition_heap.ts");
-  const args = ["run", "-A", "--v8-flags=--expose-gc", program];
+  const args = ["run", "-A", "--v8-flags=--expose-gc,--no-flush-bytecode", program];
   const { stdout, success } = await new Deno.Command(Deno.execPath(), { args, stderr: "inherit" }).output();
   const bytes = parseInt(new TextDecoder().decode(stdout));
-  assert.ok(success && bytes > 1000 && bytes <= 8000, `${bytes} bytes`);
+  assert.ok(success && bytes > 4000 && bytes <= 8192, `${bytes} bytes`);
 });
 
 troubleTest(
