@@ -25,7 +25,7 @@ export const keyed: Measure = async ({ tools, brokers, isSmall }) => {
   if (!isSmall) await touchMemory(brokers.folder("memory"), 6 * 2 ** 30);
   await eachCluster(tools, [KAAS, DEFAULTS], async (column, members) => {
     // Kafka refuses to create 10,000 partitions at once.
-    const partitionCounts = column === KAAS && !isSmall ? [100, 1000, 10_000] : [100, 1000];
+    const partitionCounts = isSmall ? [100, 1000] : [100, 1000, 9000];
     await compare({ tools, clusters: { [column]: members }, loads: partitionCounts.map(keyedLoad), isSmall, rows });
   });
   const note = `One broker at a time. Eight producers with \`linger.ms=5\` spread 10,000 records/s of 1,000 bytes ` +

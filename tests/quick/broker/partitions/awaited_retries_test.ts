@@ -1,14 +1,16 @@
 import assert from "node:assert/strict";
 import { AwaitedRetries, originOf } from "../../../../lib/broker/partitions/clients/awaited_retries.ts";
 import { buildBatch } from "../../../../lib/protocol/records/record.ts";
-import type { ProducerEntry } from "../../../../lib/storage/side_files/producer_table.ts";
+import { ProducerTable } from "../../../../lib/storage/side_files/producer_table.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 
 const destination = { topic: "t", index: 0 };
 const strange = { producer: () => undefined };
 
 function logUpTo(lastSequence: number, producerEpoch = 0) {
-  return { producer: () => ({ producerEpoch, window: [{ lastSequence }] }) as ProducerEntry };
+  const row = new ProducerTable().add(7, producerEpoch);
+  row.remember(0, lastSequence, 0);
+  return { producer: () => row };
 }
 
 function batch(baseSequence: number, { producerId = 7, producerEpoch = 0 } = {}): Uint8Array {
