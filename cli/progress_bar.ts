@@ -38,14 +38,15 @@ export class ProgressBar {
     this.#drawnAtMs = clock.monotonicMs();
   }
 
-  /** Adds `amount` to the progress. `label` names the current item. */
-  advance(amount: number, label: string): void {
+  /** Adds `amount` to the progress. `label` names the current item; a function is called only to draw it. */
+  advance(amount: number, label: string | (() => string)): void {
     this.#done += amount;
     if (!this.#terminal.errIsTerminal) return;
     const now = this.#clock.monotonicMs();
     if (now - this.#drawnAtMs < REDRAW_MS) return;
     this.#drawnAtMs = now;
     this.#drawn = true;
+    if (typeof label === "function") label = label();
     if (this.#total === Infinity) return this.#terminal.err(`${CLEAR_LINE}${label}`);
     const fraction = this.#total === 0 ? 1 : Math.min(1, this.#done / this.#total);
     const full = Math.floor(fraction * BAR_CELLS);

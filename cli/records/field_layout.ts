@@ -19,7 +19,8 @@ export function fieldLayout({ keyField, timeField, keySchema }: FieldOptions): I
     json === null || (typeof json === "string" && keySchema === undefined) ? json : JSON.stringify(json);
   return {
     terminator: Uint8Array.of(0x0a),
-    parse(value) {
+    parse(bytes, start, end) {
+      const value = bytes.subarray(start, end);
       const json = parseLine(textOf(value));
       return {
         key: keyField === undefined ? null : keyOf(fieldOf(json, keyField)),

@@ -2,6 +2,7 @@
 
 import { Buffer } from "node:buffer";
 import type { InputRecord } from "../../lib/admin/records/json_lines.ts";
+import type { ByteSearch } from "../../lib/base/byte_search.ts";
 import { UsageError } from "../../lib/base/command_errors.ts";
 import { printable } from "../../lib/base/text_table.ts";
 import type { ReadRecord } from "../../lib/network/client/record_reader.ts";
@@ -21,8 +22,8 @@ export interface InputLayout {
   readonly takesAnything?: boolean;
   /** Returns why a piece of the input is not to be written, to follow "N lines"; null for a record. */
   whySkipped?(bytes: Uint8Array, topic: string): string | null;
-  /** @throws {SyntaxError} */
-  parse(bytes: Uint8Array): InputRecord;
+  /** Parses the piece `[start, end)`. @throws {SyntaxError} */
+  parse(bytes: ByteSearch, start: number, end: number): InputRecord;
 }
 
 const ESCAPES: Readonly<Record<string, string>> = {
@@ -116,30 +117,20 @@ export function formatLayout(format: string): InputLayout {
   return {
     terminator: terminator.length === 0 ? Uint8Array.of(0x0a) : terminator,
     takesAnything: prefix.length === 0 && fields.length === 1 && fields[0] === parsed["%v"],
-    parse(bytes) {
+    parse(bytes, start, end) {
       const record: NewRecord = { partition: undefined, key: null, value: undefined };
-      let start = prefix.length;
-      if (start > 0 && indexOfBytes(bytes, prefix, 0) !== 0) throw mismatch();
+      if (prefix.length > 0 && bytes.indexOf(prefix, start, end) !== start) throw mismatch();
+      start += prefix.length;
       for (let at = 0; at < separators.length; at++) {
-        const end = indexOfBytes(bytes, separators[at], start);
-        if (end < 0) throw mismatch();
-        fields[at](record, bytes.subarray(start, end));
-        start = end + separators[at].length;
+        const fieldEnd = bytes.indexOf(separators[at], start, end);
+        if (fieldEnd < 0) throw mismatch();
+        fields[at](record, bytes.subarray(start, fieldEnd));
+        start = fieldEnd + separators[at].length;
       }
-      fields[separators.length](record, start === 0 ? bytes : bytes.subarray(start));
+      fields[separators.length](record, bytes.subarray(start, end));
       return record;
     },
   };
-}
-
-/** Returns where `sought` first occurs from `start` on, or −1. Buffer's search takes longer to call than a line to scan. */
-export function indexOfBytes(bytes: Uint8Array, sought: Uint8Array, start: number): number {
-  for (let at = start; (at = bytes.indexOf(sought[0], at)) >= 0; at++) {
-    let equal = 1;
-    while (equal < sought.length && bytes[at + equal] === sought[equal]) equal++;
-    if (equal === sought.length) return at;
-  }
-  return -1;
 }
 
 /** Parses `NAME=TEXT`. A name alone has a null value. */

@@ -3,12 +3,13 @@
 import { Buffer } from "node:buffer";
 import type { InputRecord } from "../../lib/admin/records/json_lines.ts";
 import type { RecordLoader } from "../../lib/admin/records/loader.ts";
+import { ByteSearch } from "../../lib/base/byte_search.ts";
 import { CommandFailure } from "../../lib/base/command_errors.ts";
 import { utf8Chunks } from "../../lib/base/text_decoding.ts";
 import { sizeText } from "../../lib/base/text_table.ts";
 import { concatenate } from "../../lib/protocol/records/concatenate.ts";
 import type { Input } from "../streams.ts";
-import { indexOfBytes, type InputLayout } from "./format.ts";
+import type { InputLayout } from "./format.ts";
 
 /** How input that is text is read. */
 export interface TextRules {
@@ -27,7 +28,16 @@ export interface Reading {
   readonly text: TextRules | null;
 }
 
-const SMALL_CHUNK_BYTES = 32 * 1024;
+/** Whole pieces of the input. */
+interface Pieces {
+  readonly bytes: ByteSearch;
+  readonly start: number;
+  /** Each piece but the first starts after the terminator at the end of the one before. */
+  readonly ends: readonly number[];
+}
+
+/** Input is parsed in portions of this size. Few records are then alive at a time, which spares the garbage collector. */
+const PORTION_BYTES = 64 * 1024;
 const LF = 0x0a;
 const CR = 0x0d;
 
@@ -51,15 +61,19 @@ export async function* readRecords(
   let count = 0;
   const failure = (problem: string) => new CommandFailure(`${input.name}, ${unit} ${count + 1}: ${problem}`);
   try {
+    const gap = terminator?.length ?? 0;
     for await (const pieces of split(text ? { ...input, chunks: textOf(input, text) } : input, terminator)) {
-      const bytes = pieces.reduce((sum, { length }) => sum + length + (terminator?.length ?? 0), 0);
+      const { bytes, ends } = pieces;
       const records: InputRecord[] = [];
       let problem: string | null = null;
       try {
-        for (const piece of pieces) {
-          const why = skipsBlanks && isBlank(piece) ? BLANK : whySkipped?.(piece, topic) ?? null;
+        for (let at = 0, start = pieces.start; at < ends.length; start = ends[at++] + gap) {
+          const end = ends[at];
+          const why = skipsBlanks && isBlank(bytes, start, end)
+            ? BLANK
+            : whySkipped?.(bytes.subarray(start, end), topic) ?? null;
           if (why === null) {
-            const record = parse(piece);
+            const record = parse(bytes, start, end);
             const lookup = loader.encode(record);
             if (lookup) await lookup;
             records.push(record);
@@ -70,7 +84,7 @@ export async function* readRecords(
         if (!(error instanceof SyntaxError)) throw error;
         problem = error.message;
       }
-      yield { records, bytes };
+      yield { records, bytes: ends.at(-1)! + gap - pieces.start };
       if (problem !== null) throw failure(problem);
     }
   } catch (error) {
@@ -78,16 +92,6 @@ export async function* readRecords(
       ? failure(`${error.message}; save it in that encoding, or ${text?.advice}`)
       : error;
   }
-}
-
-/** Returns an input in smaller chunks. Few records are then alive at a time, which spares the garbage collector. */
-export function inSmallChunks(input: Input): Input {
-  async function* chunks(): AsyncGenerator<Uint8Array> {
-    for await (const chunk of input.chunks) {
-      for (let at = 0; at < chunk.length; at += SMALL_CHUNK_BYTES) yield chunk.subarray(at, at + SMALL_CHUNK_BYTES);
-    }
-  }
-  return { ...input, chunks: chunks() };
 }
 
 /** Returns whether {@link readRecords} is known to accept a file, which takes only a look at its bytes. */
@@ -102,63 +106,67 @@ export async function isPlainlyValid(file: Input, { layout, text }: Reading): Pr
 }
 
 async function* textOf({ chunks }: Input, { keepsCrlf }: TextRules): AsyncGenerator<Uint8Array> {
-  for await (const chunk of utf8Chunks(chunks)) yield keepsCrlf ? chunk : withoutCrlf(plainView(chunk));
+  for await (const chunk of utf8Chunks(chunks)) yield keepsCrlf ? chunk : withoutCrlf(chunk);
 }
 
 /** Returns a text with LF in place of each CRLF. */
 function withoutCrlf(text: Uint8Array): Uint8Array {
-  if (!text.includes(CR)) return text;
+  if (new ByteSearch(text).indexOfByte(CR) < 0) return text;
   const kept = new Uint8Array(text.length);
   let length = 0;
   for (let at = 0; at < text.length; at++) if (text[at] !== CR || text[at + 1] !== LF) kept[length++] = text[at];
   return kept.subarray(0, length);
 }
 
-/** A Buffer's searches and views take several times as long as those of a plain array. */
-function plainView(bytes: Uint8Array): Uint8Array {
-  return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);
-}
-
-function isBlank(bytes: Uint8Array): boolean {
-  for (let at = 0; at < bytes.length; at++) {
-    if (bytes[at] > 0x20 || !/\s/.test(String.fromCharCode(bytes[at]))) return false;
+function isBlank(bytes: ByteSearch, start: number, end: number): boolean {
+  for (let at = start; at < end; at++) {
+    if (bytes.at(at) > 0x20 || !/\s/.test(String.fromCharCode(bytes.at(at)))) return false;
   }
   return true;
 }
 
 /** Cuts the input at each terminator. The last piece needs none. */
-async function* split({ name, chunks }: Input, terminator: Uint8Array | null): AsyncGenerator<Uint8Array[]> {
+async function* split({ name, chunks }: Input, terminator: Uint8Array | null): AsyncGenerator<Pieces> {
   let held: Uint8Array[] = [];
   let heldBytes = 0;
   for await (const chunk of chunks) {
-    const pieces: Uint8Array[] = [];
-    const bytes = plainView(chunk);
-    const firstEnd = terminator === null ? 0 : bytes.indexOf(terminator.at(-1)!) + 1;
+    const firstEnd = terminator === null ? 0 : new ByteSearch(chunk).indexOfByte(terminator.at(-1)!) + 1;
     // Only the start of a chunk is joined with what is held, so that the rest need not be copied.
-    for (const part of [bytes.subarray(0, firstEnd), bytes.subarray(firstEnd)]) {
+    const joinedBytes = heldBytes === 0 ? 0 : firstEnd;
+    for (const part of [chunk.subarray(0, joinedBytes), chunk.subarray(joinedBytes)]) {
+      if (part.length === 0) continue;
       held.push(part);
       heldBytes += part.length;
       if (heldBytes > MAX_RECORD_BYTES) {
         throw new CommandFailure(`${name}: a record is larger than ${sizeText(MAX_RECORD_BYTES)}`);
       }
       if (terminator === null || firstEnd === 0) continue;
-      const rest = cutPieces(concatenate(held), terminator, pieces);
-      held = rest.length > 0 ? [rest] : [];
-      heldBytes = rest.length;
+      const bytes = new ByteSearch(concatenate(held));
+      let start = 0;
+      for (let ends; (ends = endsOfPortion(bytes, terminator, start)).length > 0;) {
+        yield { bytes, start, ends };
+        start = ends.at(-1)! + terminator.length;
+      }
+      heldBytes = bytes.length - start;
+      held = heldBytes > 0 ? [bytes.subarray(start)] : [];
     }
-    if (pieces.length > 0) yield pieces;
   }
-  if (terminator === null) yield [Buffer.concat(held)];
-  else if (heldBytes > 0) yield [withoutClosing(Buffer.concat(held), terminator)];
+  if (terminator !== null && heldBytes === 0) return;
+  const last = terminator === null ? Buffer.concat(held) : withoutClosing(Buffer.concat(held), terminator);
+  yield { bytes: new ByteSearch(last), start: 0, ends: [last.length] };
 }
 
-/** Adds the pieces that end with a terminator to `pieces`, and returns the rest. */
-function cutPieces(bytes: Uint8Array, terminator: Uint8Array, pieces: Uint8Array[]): Uint8Array {
-  let start = 0;
-  for (let end; (end = indexOfBytes(bytes, terminator, start)) >= 0; start = end + terminator.length) {
-    pieces.push(bytes.subarray(start, end));
+/** Returns where the next terminators are. */
+function endsOfPortion(bytes: ByteSearch, terminator: Uint8Array, start: number): number[] {
+  const ends: number[] = [];
+  for (
+    let at = start;
+    at < start + PORTION_BYTES && (at = bytes.indexOf(terminator, at)) >= 0;
+    at += terminator.length
+  ) {
+    ends.push(at);
   }
-  return bytes.subarray(start);
+  return ends;
 }
 
 /** Strips the terminator from a last line that lacks only the newline: the `;` if the format ends in `;\n`. */

@@ -17,5 +17,5 @@ export function jsonPrinter(record: LineRecord): Uint8Array[] {
 export const jsonLayout: InputLayout = {
   terminator: Uint8Array.of(0x0a),
   whySkipped: (bytes, topic) => whySkipped(textOf(bytes), topic),
-  parse: (bytes) => parseJsonLine(textOf(bytes)),
+  parse: (bytes, start, end) => parseJsonLine(textOf(bytes.subarray(start, end))),
 };

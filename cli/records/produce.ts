@@ -1,8 +1,8 @@
 /**
- * Implements `kaas produce`. Regular files are checked first. After that, whatever input has arrived is written at once,
- * and acknowledged before more is written.
+ * Implements `kaas produce`. Regular files are checked first. After that, input is written as it arrives.
  */
 
+import type { InputRecord } from "../../lib/admin/records/json_lines.ts";
 import { type LoadOptions, RecordLoader } from "../../lib/admin/records/loader.ts";
 import { shellWord } from "../../lib/base/advice.ts";
 import { type Clock, systemRandom, until } from "../../lib/base/clock.ts";
@@ -20,7 +20,7 @@ import { ProgressBar } from "../progress_bar.ts";
 import { expiryCheck } from "./expired_records.ts";
 import { fieldLayout, type FieldOptions } from "./field_layout.ts";
 import { DEFAULT_FORMAT, formatLayout, type InputLayout, parseHeader } from "./format.ts";
-import { BLANK, inSmallChunks, isPlainlyValid, readRecords, type TextRules } from "./input_records.ts";
+import { BLANK, isPlainlyValid, readRecords, type TextRules } from "./input_records.ts";
 import { jsonLayout } from "./json_lines.ts";
 
 export interface ProduceOptions extends ConnectedOptions, LoadOptions, FieldOptions {
@@ -37,7 +37,11 @@ export interface ProduceOptions extends ConnectedOptions, LoadOptions, FieldOpti
 
 const CREATION_POLLING = { intervalMs: 100, timeoutMs: 2000 };
 
-const wholeLayout: InputLayout = { terminator: null, takesAnything: true, parse: (value) => ({ value }) };
+const wholeLayout: InputLayout = {
+  terminator: null,
+  takesAnything: true,
+  parse: (bytes, start, end) => ({ value: bytes.subarray(start, end) }),
+};
 
 export async function produce(
   context: CommandContext,
@@ -82,7 +86,7 @@ export async function produce(
       // A pipe has no size, and can be read only once.
       for (const { name } of inputs.filter(({ size }) => size < Infinity)) {
         if (await isPlainlyValid(await streams.input(name), reading)) continue;
-        for await (const { records } of readRecords(inSmallChunks(await streams.input(name)), reading)) {
+        for await (const { records } of readRecords(await streams.input(name), reading)) {
           if (!options.yes) await refuseExpired(records);
           // Other records can always be placed.
           const doubtful = records.filter(({ value = null, partition, formerPartition }) =>
@@ -93,16 +97,18 @@ export async function produce(
       }
       await requireTopic();
       if (isTyped) terminal.err("Type one record per line. Ctrl-D ends.\n");
+      await writer.writeAll(placedRecords());
+    };
+    async function* placedRecords(): AsyncGenerator<InputRecord[]> {
       for (const input of inputs) {
-        const read = readRecords(input, reading, skipped);
-        for await (const { records, bytes } of input.size < Infinity ? oneAhead(read) : read) {
+        for await (const { records, bytes } of readRecords(input, reading, skipped)) {
           if (!options.yes) await refuseExpired(records);
           await loader.place(records);
-          await writer.write(records);
-          if (!isTyped) bar.advance(bytes, counted(writer.acknowledged, "record"));
+          yield records;
+          if (!isTyped) bar.advance(bytes, () => counted(writer.acknowledged, "record"));
         }
       }
-    };
+    }
     try {
       const signal = await Promise.race([writeAll(), context.nextStopSignal()]);
       if (signal !== undefined) throw new CommandFailure(`stopped by ${signal}`);
@@ -122,19 +128,6 @@ export async function produce(
   if (terminal.errIsTerminal) terminal.err(`Wrote ${counted(count, "record")} to ${topic}.\n`);
 }
 
-/** Gets each item while the one before is in use. */
-async function* oneAhead<T>(items: AsyncIterator<T>): AsyncGenerator<T> {
-  try {
-    for (let coming = items.next(), item; !(item = await coming).done; yield item.value) {
-      coming = items.next();
-      // A failure is thrown when its turn comes.
-      coming.catch(() => {});
-    }
-  } finally {
-    await items.return?.();
-  }
-}
-
 /** Returns the layout of the input. Its records are completed from the flags. */
 function layoutOf(options: ProduceOptions): InputLayout {
   const { format = DEFAULT_FORMAT, json, whole, keyField, timeField, schema, keySchema } = options;
@@ -144,8 +137,8 @@ function layoutOf(options: ProduceOptions): InputLayout {
   return {
     ...layout,
     takesAnything: layout.takesAnything === true && (schema ?? keySchema) === undefined,
-    parse(bytes) {
-      const record = parse(bytes);
+    parse(bytes, start, end) {
+      const record = parse(bytes, start, end);
       record.partition ??= options.partition;
       record.key ??= options.key;
       if (options.tombstones && record.value?.length === 0) record.value = null;

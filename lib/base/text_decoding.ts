@@ -5,6 +5,7 @@
 
 import { Buffer, isUtf8 } from "node:buffer";
 import { getBOMEncoding, legacyHookDecode } from "@exodus/bytes/encoding-lite.js";
+import { ByteSearch } from "./byte_search.ts";
 
 const LF = 0x0a;
 const CR = 0x0d;
@@ -70,8 +71,7 @@ function unfinishedBytes(bytes: Buffer): number {
 }
 
 function* checked(bytes: Buffer): Generator<Buffer> {
-  // Buffer's own search is several times slower.
-  const isText = (part: Buffer) => isUtf8(part) && !Uint8Array.prototype.includes.call(part, 0);
+  const isText = (part: Buffer) => isUtf8(part) && new ByteSearch(part).indexOfByte(0) < 0;
   if (isText(bytes)) return yield bytes;
   let start = 0;
   for (let end; (end = bytes.indexOf(LF, start)) >= 0 && isText(bytes.subarray(start, end));) start = end + 1;

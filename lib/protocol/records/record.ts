@@ -55,7 +55,7 @@ export interface BatchRecord {
 }
 
 const NO_BYTES = new Uint8Array(0);
-const utf8 = new TextDecoder();
+const utf8 = new TextDecoder("utf-8", { ignoreBOM: true });
 const utf8Bytes = new TextEncoder();
 
 /**
@@ -390,14 +390,12 @@ export class RecordsWriter {
   lastOffsetDelta = 0;
   /** Largest record timestamp, in ms. */
   maxTimestamp: Int64 = NO_TIMESTAMP;
-  readonly #sink: ByteSink;
 
   /**
    * @param baseTimestamp ms; the first record's when absent
    * @param sink memory to reuse, which is cleared
    */
-  constructor(public baseTimestamp: Int64 | null = null, sink = new ByteSink()) {
-    this.#sink = sink;
+  constructor(public baseTimestamp: Int64 | null = null, readonly sink: ByteSink = new ByteSink()) {
     sink.clear();
   }
 
@@ -411,8 +409,8 @@ export class RecordsWriter {
     let body = 1 + varlongSize(timestampDelta) + varintSize(offsetDelta) + fieldSize(key) + fieldSize(value) +
       varintSize(headers.length);
     for (const header of headers) body += fieldSize(header.key) + fieldSize(header.value);
-    const bytes = this.#sink.withRoom(varintSize(body) + body);
-    let at = writeVarint(bytes, this.#sink.length, body);
+    const bytes = this.sink.withRoom(varintSize(body) + body);
+    let at = writeVarint(bytes, this.sink.length, body);
     bytes[at++] = 0; // the attributes of a record are unused
     at = writeVarlong(bytes, at, timestampDelta);
     at = writeVarint(bytes, at, offsetDelta);
@@ -423,7 +421,7 @@ export class RecordsWriter {
       at = writeField(bytes, at, header.key);
       at = writeField(bytes, at, header.value);
     }
-    this.#sink.length = at;
+    this.sink.length = at;
     this.count++;
     this.lastOffsetDelta = offsetDelta;
     if (timestamp > this.maxTimestamp) this.maxTimestamp = timestamp;
@@ -431,12 +429,12 @@ export class RecordsWriter {
 
   /** The size of the encoded records. */
   get length(): number {
-    return this.#sink.length;
+    return this.sink.length;
   }
 
   /** Returns the encoded records. Valid until the next {@link add}. */
   written(): Uint8Array {
-    return this.#sink.written();
+    return this.sink.written();
   }
 }
 

@@ -176,6 +176,7 @@ Deno.test("kaas produce exits with 1 on a signal, and reports how many records w
   await using wire = await WireBroker.start();
   async function* input() {
     yield "a\n";
+    await until(async () => await commandsOf(wire).says("consume t") === "a\n", "the record");
     producer.interrupt();
     await new Promise(() => {});
   }

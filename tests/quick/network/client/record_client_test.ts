@@ -2,9 +2,10 @@
 
 import assert from "node:assert/strict";
 import { systemClock, systemRandom } from "../../../../lib/base/clock.ts";
+import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { type Brokers, Leaders } from "../../../../lib/network/client/leaders.ts";
-import { RecordReader } from "../../../../lib/network/client/record_reader.ts";
-import { RecordWriter } from "../../../../lib/network/client/record_writer.ts";
+import { type ReadRecord, RecordReader } from "../../../../lib/network/client/record_reader.ts";
+import { type NewRecord, RecordWriter } from "../../../../lib/network/client/record_writer.ts";
 import {
   createPartitionsRequest,
   createPartitionsResponse,
@@ -78,4 +79,62 @@ Deno.test("RecordReader rotates over partitions if only the first record of each
   const [first] = await reader.poll().then(([one]) => [one]);
   const [second] = await reader.poll();
   assert.deepEqual([first.partition, second.partition], [0, 1]);
+});
+
+/** Returns the records of a topic, by partition. */
+async function contentOf(leaders: Leaders, topic: string): Promise<Map<number, ReadRecord[]>> {
+  const reader = new RecordReader(leaders, "read_committed");
+  await reader.assign(await leaders.partitionsOf(topic), "start", "end");
+  const records: ReadRecord[] = [];
+  while (!reader.isDone) records.push(...await reader.poll());
+  return Map.groupBy(records, ({ partition }) => partition);
+}
+
+Deno.test("RecordWriter keeps the order and all fields of a stream whose batches it has to split", async () => {
+  await using wire = await WireBroker.start();
+  await wire.createTopic("t", { "max.message.bytes": "100000" }, 2);
+  const leaders = new Leaders(lossy(wire), systemClock);
+  const value = new Uint8Array(1000);
+  const headers = [{ key: "\ufeffname", value: null }];
+  const startMs = Date.now();
+  function* source(): Generator<NewRecord[]> {
+    for (let at = 0; at < 6000; at++) yield [{ partition: at % 2, timestamp: startMs + at, value, headers }];
+    throw new Error("the source has failed");
+  }
+  const writer = new RecordWriter(leaders, systemRandom, "t");
+  await assert.rejects(writer.writeAll(source()), /the source has failed/);
+  assert.equal(writer.acknowledged, 6000);
+  const content = await contentOf(leaders, "t");
+  for (const partition of [0, 1]) {
+    assert.deepEqual(
+      content.get(partition)!.map(({ timestamp, key, headers }) => [timestamp, key, headers]),
+      Array.from({ length: 3000 }, (_, at) => [startMs + 2 * at + partition, null, headers]),
+    );
+  }
+});
+
+Deno.test("RecordWriter reports a refusal while its source waits, and writes nothing after it", async () => {
+  await using wire = await WireBroker.start();
+  await wire.createTopic("t", { "max.message.bytes": "300" });
+  const leaders = new Leaders(lossy(wire), systemClock);
+  const more = Promise.withResolvers<void>();
+  async function* source(): AsyncGenerator<NewRecord[]> {
+    yield [{ key: "first" }];
+    yield [{ value: new Uint8Array(300) }];
+    await more.promise;
+    yield [{ key: "after the gap" }];
+  }
+  const writer = new RecordWriter(leaders, systemRandom, "t");
+  await assert.rejects(writer.writeAll(source()), { code: ErrorCode.MESSAGE_TOO_LARGE });
+  more.resolve();
+  assert.deepEqual(await writer.write([{ key: "anew" }]), [{ partition: 0, offset: 1 }]);
+  assert.equal((await contentOf(leaders, "t")).get(0)!.length, 2);
+});
+
+Deno.test("RecordWriter keeps a few records without a key in one partition", async () => {
+  await using wire = await WireBroker.start();
+  await wire.createTopic("t", {}, 8);
+  const leaders = new Leaders(lossy(wire), systemClock);
+  await new RecordWriter(leaders, systemRandom, "t").writeAll(Array.from({ length: 20 }, () => [{ value: "v" }]));
+  assert.equal((await contentOf(leaders, "t")).size, 1);
 });
