@@ -101,10 +101,12 @@ export interface EncodingOptions extends EncodingChoice {
 /** What an ID means at the target. Undefined for nothing, and null if the target has no registry to ask. */
 type Target = KnownSchema | undefined | null;
 
+type Content = Uint8Array | string;
+
 /** A schema that the user has named. */
 interface Chosen {
-  readonly subject: string;
-  readonly id: number;
+  /** For messages. */
+  readonly name: string;
   readonly prefix: Uint8Array;
   readonly known: KnownSchema;
 }
@@ -128,7 +130,8 @@ export class RecordEncoder {
       const [, subject, version] = /^(.*?)(?::(\d+))?$/s.exec(name)!;
       const registered = await registry.version(subject, version ? Number(version) : undefined);
       const { id } = registered;
-      return { subject, id, prefix: schemaIdBytes(id), known: await KnownSchema.of(registry, registered) };
+      const known = await KnownSchema.of(registry, registered);
+      return { name: `the schema of ${subject}`, prefix: schemaIdBytes(id), known };
     };
     const chosen = { key: await choose(options.keySchema), value: await choose(options.schema) };
     return new RecordEncoder(registry, topic, options, chosen);
@@ -138,12 +141,15 @@ export class RecordEncoder {
   encode(record: InputRecord): Promise<void> | void {
     const { chosen } = this;
     if (!(chosen.key ?? chosen.value ?? record.keySchema ?? record.valueSchema ?? record.inexact)) return;
-    for (const part of RECORD_PARTS) {
-      const id = record[MARK_FIELDS[part]]?.id;
-      if (id === undefined || this.#targets[part].has(id)) continue;
-      return this.#lookUp(id, part).then(() => this.encode(record));
-    }
-    for (const part of RECORD_PARTS) this.#encodePart(record, part);
+    const lookup = this.#lookUpNew(record.valueSchema, "value") ?? this.#lookUpNew(record.keySchema, "key");
+    if (lookup) return lookup.then(() => this.encode(record));
+    const { key = null, value = null } = record;
+    if (value !== null) record.value = this.#encoded(record, "value", value, record.valueSchema, chosen.value);
+    if (key !== null) record.key = this.#encoded(record, "key", key, record.keySchema, chosen.key);
+  }
+
+  #lookUpNew(mark: SchemaMark | undefined, part: RecordPart): Promise<void> | undefined {
+    return mark === undefined || this.#targets[part].has(mark.id) ? undefined : this.#lookUp(mark.id, part);
   }
 
   async #lookUp(id: SchemaId, part: RecordPart): Promise<void> {
@@ -152,16 +158,19 @@ export class RecordEncoder {
     this.#targets[part].set(id, known);
   }
 
-  #encodePart(record: InputRecord, part: RecordPart): void {
-    if ((record[part] ?? null) === null) return;
-    const mark = record[MARK_FIELDS[part]];
-    const chosen = this.chosen[part];
+  /** Returns the bytes for a key or value. The caller reads the record's fields, since a computed name is slow. */
+  #encoded(
+    record: InputRecord,
+    part: RecordPart,
+    content: Content,
+    mark: SchemaMark | undefined,
+    chosen: Chosen | undefined,
+  ): Content {
     if (chosen !== undefined && (mark === undefined || mark.decoded)) {
       // A copied header would name another schema, and take precedence.
-      record.headers = record.headers?.filter(({ key }) => key !== schemaHeaderOf(part));
+      record.headers &&= record.headers.filter(({ key }) => key !== schemaHeaderOf(part));
       const message = (part === "value" ? this.options.message : undefined) ?? mark?.message;
-      const data = this.#dataOf(record, part, chosen.known, message, `the schema of ${chosen.subject}`);
-      return void (record[part] = this.#joined(chosen.prefix, data));
+      return this.#joined(chosen.prefix, this.#dataOf(content, part, chosen.known, message, chosen.name));
     }
     if (record.inexact?.includes(part)) {
       throw new SyntaxError(
@@ -169,18 +178,18 @@ export class RecordEncoder {
           'export with --json alone; to write it as it is now, remove the field "inexact"',
       );
     }
-    if (mark === undefined) return;
+    if (mark === undefined) return content;
     if (chosen !== undefined && chosen.known.digest !== mark.digest) {
       throw new SyntaxError(`the ${part} is already encoded; to give it another schema, export it with --decode`);
     }
     const known = this.#requireSame(mark, part);
-    if (!mark.decoded) return;
+    if (!mark.decoded) return content;
     if (known === null) throw new SyntaxError(`the ${part} was decoded, and this cluster has no registry to encode it`);
-    const data = this.#dataOf(record, part, known, mark.message, `schema ${mark.id}`);
+    const data = this.#dataOf(content, part, known, mark.message, `schema ${mark.id}`);
     const header = record.headers?.findLast(({ key }) => key === schemaHeaderOf(part))?.value;
     // Beside the ID, a header has the position of a Protobuf message.
     const inHeader = header ? splitSchemaId(Buffer.from(header))?.rest.length : undefined;
-    record[part] = inHeader === undefined ? this.#joined(schemaIdBytes(mark.id), data) : data.slice(inHeader);
+    return inHeader === undefined ? this.#joined(schemaIdBytes(mark.id), data) : data.slice(inHeader);
   }
 
   #requireSame({ id, digest }: SchemaMark, part: RecordPart): KnownSchema | null {
@@ -192,8 +201,7 @@ export class RecordEncoder {
     );
   }
 
-  #dataOf(record: InputRecord, part: RecordPart, known: KnownSchema, message: string | undefined, name: string) {
-    const json = record[part]!;
+  #dataOf(json: Content, part: RecordPart, known: KnownSchema, message: string | undefined, name: string) {
     try {
       const text = typeof json === "string" ? json : strictText(json);
       return known.schema.encode(text, { message, avroJson: this.options.avroJson });

@@ -12,13 +12,17 @@ const SHORT_BYTES = 16;
 const utf8 = new TextEncoder();
 
 export class ByteSink {
-  /** How many bytes were appended. Lowering it takes the last ones back. */
+  /** Where the next byte goes. Lowering it takes the last ones back. Counts the bytes, unless some were taken. */
   length = 0;
   #bytes = new Uint8Array(INITIAL_BYTES);
+  /** With this at hand, a view is cheaper than by `subarray`. */
+  #buffer = this.#bytes.buffer;
+  /** The bytes before this have been taken. */
+  #start = 0;
 
   /** Returns the buffer, with room for `more` bytes from {@link length} on. Whoever writes there advances that. */
   withRoom(more: number): Uint8Array {
-    if (this.length + more > this.#bytes.length) this.#grow(this.length + more);
+    if (this.length + more > this.#bytes.length) this.#moveTo(Math.max(this.length + more, 2 * this.#bytes.length));
     return this.#bytes;
   }
 
@@ -42,31 +46,36 @@ export class ByteSink {
     if (text.length <= SHORT_TEXT) {
       for (let code; at < text.length && (code = text.charCodeAt(at)) < 0x80; at++) bytes[start + at] = code;
     }
-    this.length += at === text.length ? at : utf8.encodeInto(text, bytes.subarray(start)).written;
+    this.length += at === text.length ? at : utf8.encodeInto(text, new Uint8Array(this.#buffer, start)).written;
   }
 
   /** Returns the bytes from `start` on. They are valid until the next change. */
-  written(start = 0): Uint8Array {
-    return this.#bytes.subarray(start, this.length);
+  written(start: number = this.#start): Uint8Array {
+    return new Uint8Array(this.#buffer, start, this.length - start);
   }
 
   /** Returns the bytes for good, and starts afresh after them. That is much cheaper than a copy with its own buffer. */
   take(): Uint8Array {
     const taken = this.written();
-    const isFull = this.#bytes.length - this.length < INITIAL_BYTES || this.#bytes.length > KEPT_BYTES;
-    this.#bytes = isFull ? new Uint8Array(SHARED_BYTES) : this.#bytes.subarray(this.length);
-    this.length = 0;
+    this.#start = this.length;
+    if (this.length > SHARED_BYTES - INITIAL_BYTES) this.#startAnew(SHARED_BYTES);
     return taken;
   }
 
   clear(): void {
-    this.length = 0;
-    if (this.#bytes.length > KEPT_BYTES) this.#bytes = new Uint8Array(INITIAL_BYTES);
+    this.length = this.#start;
+    if (this.#bytes.length > KEPT_BYTES) this.#startAnew(INITIAL_BYTES);
   }
 
-  #grow(needed: number): void {
-    const grown = new Uint8Array(Math.max(needed, 2 * this.#bytes.length));
-    grown.set(this.written());
-    this.#bytes = grown;
+  #startAnew(size: number): void {
+    this.length = this.#start = 0;
+    this.#moveTo(size);
+  }
+
+  #moveTo(size: number): void {
+    const bytes = new Uint8Array(size);
+    bytes.set(this.written(), this.#start);
+    this.#bytes = bytes;
+    this.#buffer = bytes.buffer;
   }
 }

@@ -12,12 +12,18 @@ export function varintSize(value: number): number {
 /** Zigzag encoding doubles a value, so from this magnitude on it needs a bigint. */
 const BIG = 2 ** 52;
 
+/** Such a varlong is the same as a varint, which needs no division. */
+function isInt32(value: Int64): boolean {
+  return typeof value === "number" && (value | 0) === value;
+}
+
 function bigZigzag(value: Int64): bigint {
   return (BigInt(value) << 1n) ^ (BigInt(value) >> 63n);
 }
 
 /** Returns the size of `value` as a varlong. */
 export function varlongSize(value: Int64): number {
+  if (isInt32(value)) return varintSize(Number(value));
   if (typeof value === "bigint" || Math.abs(value) >= BIG) return Math.ceil(bigZigzag(value).toString(2).length / 7);
   let zigzag = value < 0 ? -2 * value - 1 : 2 * value;
   let size = 1;
@@ -35,6 +41,7 @@ export function writeVarint(bytes: Uint8Array, at: number, value: number): numbe
 
 /** Writes `value` at `at`; returns the position after it. */
 export function writeVarlong(bytes: Uint8Array, at: number, value: Int64): number {
+  if (isInt32(value)) return writeVarint(bytes, at, Number(value));
   if (typeof value === "bigint" || Math.abs(value) >= BIG) {
     let zigzag = bigZigzag(value);
     for (; zigzag >= 0x80n; zigzag >>= 7n) bytes[at++] = Number(zigzag & 0x7fn) | 0x80;

@@ -36,7 +36,9 @@ export function parseJson(text: string): unknown {
 export function parseData(text: string): unknown {
   const outline = outlineOf(text);
   const value = parseOutlined(outline);
-  if (countMembers(value) < outline.members) throw new SchemaError("an object has the same key twice");
+  // Only an escape can put half of a pair into the strings of a text that has none.
+  const checksStrings = text.includes("\\u") || !text.isWellFormed();
+  if (countMembers(value, checksStrings) < outline.members) throw new SchemaError("an object has the same key twice");
   return value;
 }
 
@@ -65,9 +67,12 @@ function outlineOf(text: string, mayHaveComments = true): Outline {
 
 /** Returns the position of the quote that ends the string at `start`, or the end of the text. */
 function endOfString(text: string, start: number): number {
-  let at = start + 1;
-  for (let code; at < text.length && (code = text.charCodeAt(at)) !== QUOTE;) at += code === BACKSLASH ? 2 : 1;
-  return at;
+  for (let at = start; (at = text.indexOf('"', at + 1)) >= 0;) {
+    let backslashes = 0;
+    while (text.charCodeAt(at - backslashes - 1) === BACKSLASH) backslashes++;
+    if (backslashes % 2 === 0) return at;
+  }
+  return text.length;
 }
 
 function endOfNumber(text: string, start: number): number {
@@ -106,13 +111,19 @@ function parseOutlined({ bare, hasSpellings }: Outline): unknown {
 }
 
 /** Counts the members of all objects in a value. @throws {SchemaError} at a string that UTF-8 cannot hold */
-function countMembers(value: unknown): number {
-  if (typeof value === "string" && !value.isWellFormed()) {
+function countMembers(value: unknown, checksStrings: boolean): number {
+  if (checksStrings && typeof value === "string" && !value.isWellFormed()) {
     throw new SchemaError(`${excerpt(value)} has half of a surrogate pair, which UTF-8 cannot hold`);
   }
   let count = 0;
-  if (Array.isArray(value)) { for (const item of value) count += countMembers(item); }
-  else if (isObject(value)) { for (const key in value) count += 1 + countMembers(key) + countMembers(value[key]); }
+  if (Array.isArray(value)) { for (const item of value) count += countMembers(item, checksStrings); }
+  else if (isObject(value)) {
+    for (const key in value) {
+      if (checksStrings) countMembers(key, true);
+      const member = value[key];
+      count += checksStrings || typeof member === "object" ? 1 + countMembers(member, checksStrings) : 1;
+    }
+  }
   return count;
 }
 
@@ -127,11 +138,16 @@ export function canonicalJson(text: string): string {
 
 /** Returns a number as it was written, and "" for any other value. */
 export function numberText(value: unknown): string {
-  return typeof value === "number" ? `${value}` : sourceJson.isRawJSON(value) ? value.rawJSON : "";
+  return typeof value === "number" ? `${value}` : isRawJson(value) ? value.rawJSON : "";
+}
+
+/** The first test spares most objects the second, which is a call into the runtime. */
+function isRawJson(value: unknown): value is { rawJSON: string } {
+  return (value as JsonObject | null | undefined)?.rawJSON !== undefined && sourceJson.isRawJSON(value);
 }
 
 export function isObject(value: unknown): value is JsonObject {
-  return typeof value === "object" && value !== null && !Array.isArray(value) && !sourceJson.isRawJSON(value);
+  return typeof value === "object" && value !== null && !Array.isArray(value) && !isRawJson(value);
 }
 
 /** Returns a copy in which all objects have their keys in order. */

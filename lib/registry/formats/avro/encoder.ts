@@ -90,17 +90,19 @@ export class AvroEncoder {
   }
 
   #record(fields: readonly AvroField[], value: JsonObject, isDefault: boolean): Mismatch | undefined {
+    const keys = Object.keys(value);
     let given = 0;
     for (const { name, type, json } of fields) {
-      const isGiven = Object.hasOwn(value, name);
+      // Most values have their fields in the order of the schema.
+      const isGiven = keys[given] === name || Object.hasOwn(value, name);
       if (isGiven) given++;
       const mismatch = isGiven ? this.#write(type, value[name], isDefault) : this.#write(type, json.default, true);
       if (mismatch) return within(`.${name}`, mismatch);
     }
-    if (isDefault || Object.keys(value).length === given) return;
+    if (isDefault || keys.length === given) return;
     return () => {
       const known = new Set(fields.map(({ name }) => name));
-      return `.${Object.keys(value).find((key) => !known.has(key))}: the schema has no such field`;
+      return `.${keys.find((key) => !known.has(key))}: the schema has no such field`;
     };
   }
 
@@ -162,10 +164,10 @@ function addScalar(type: AvroType, value: unknown, isDefault: boolean): boolean 
     }
     case "float":
     case "double": {
-      const text = typeof value === "string" ? value.trim() : numberText(value);
-      if (text === "" || (text !== "NaN" && Number.isNaN(Number(text)))) return false;
-      if (type.kind === "float") real.setFloat32(0, Number(text), true);
-      else real.setFloat64(0, Number(text), true);
+      const number = realOf(value);
+      if (number === null) return false;
+      if (type.kind === "float") real.setFloat32(0, number, true);
+      else real.setFloat64(0, number, true);
       out.add(realBytes[type.kind]);
       return true;
     }
@@ -190,6 +192,13 @@ function addScalar(type: AvroType, value: unknown, isDefault: boolean): boolean 
     default:
       return false;
   }
+}
+
+/** Returns null unless a value is a number, or a string that holds one. */
+function realOf(value: unknown): number | null {
+  if (typeof value === "number") return value;
+  const text = typeof value === "string" ? value.trim() : numberText(value);
+  return text === "" || (text !== "NaN" && Number.isNaN(Number(text))) ? null : Number(text);
 }
 
 /** Returns null unless a value is written as an integer. */
