@@ -61,11 +61,13 @@ type Probed = ValueOf<typeof describeLagResponse>["results"][number];
 /**
  * Asks the leaders about partitions, which opens none of them. It does not wait for a missing leader, so that a listing
  * works during an outage.
+ * @param isUsageOnly whether sizes and rates are enough. Those of idle partitions are much faster to find than offsets
  * @throws {BrokerRefusal | CommandFailure}
  */
 export async function probePartitions(
   client: ClusterClient,
   positions: readonly Position[],
+  isUsageOnly: boolean = false,
 ): Promise<PartitionUsage[]> {
   const names = [...new Set(positions.map(({ topic }) => topic))];
   const leaders = new Map<string, number>();
@@ -77,7 +79,7 @@ export async function probePartitions(
   const byLeader = Map.groupBy(positions, (one) => leaders.get(partitionKey(one)) ?? -1);
   byLeader.delete(-1);
   const results = new Map<Position, Probed>();
-  await Promise.all(Array.from(byLeader, ([nodeId, led]) => probeLeader(client, nodeId, led, results)));
+  await Promise.all(Array.from(byLeader, ([nodeId, led]) => probeLeader(client, nodeId, led, isUsageOnly, results)));
   return positions.map((position) => {
     const known = (field: keyof Probed): number | null => nullIfUnknown(results.get(position)?.[field] ?? -1);
     const lagMs = known("lagMs");
@@ -100,10 +102,12 @@ async function probeLeader(
   client: ClusterClient,
   nodeId: number,
   led: readonly Position[],
+  isUsageOnly: boolean,
   results: Map<Position, Probed>,
 ): Promise<void> {
   if (!await nullIfUnreachable(client.serves(nodeId, describeLagRequest))) return;
-  const isIncomplete = ({ highWatermark, lag, lagMs }: Probed): boolean => lag < 0 ? highWatermark < 0 : lagMs < 0;
+  const isIncomplete = ({ highWatermark, lag, lagMs, sizeBytes }: Probed): boolean =>
+    isUsageOnly ? sizeBytes < 0 : lag < 0 ? highWatermark < 0 : lagMs < 0;
   for (let from = 0; from < led.length; from += MAX_LAG_POSITIONS) {
     let left = led.slice(from, from + MAX_LAG_POSITIONS);
     for (let before = Infinity; left.length > 0 && left.length < before;) {
@@ -112,7 +116,7 @@ async function probeLeader(
         { topic, partition, offset: Math.min(Number(offset), Number.MAX_SAFE_INTEGER) }
       ));
       const reply = await nullIfUnreachable(
-        client.node(nodeId, describeLagRequest, describeLagResponse, { positions }),
+        client.node(nodeId, describeLagRequest, describeLagResponse, { positions, isUsageOnly }),
       );
       if (reply === null) return;
       left.forEach((position, at) => results.set(position, reply.results[at]));

@@ -7,13 +7,13 @@ import { type PartitionUsage, probePartitions } from "./status.ts";
 /** A value is null unless it is known for all partitions. */
 export interface TopicUsage extends Pick<PartitionUsage, "bytes" | "bytesInPerSecond" | "bytesOutPerSecond"> {
   readonly topic: string;
-  /** In order. */
+  /** In order. Their offsets may be unknown. */
   readonly partitions: readonly PartitionUsage[];
 }
 
 /** Returns the usage of each of the topics. @throws {BrokerRefusal | CommandFailure} */
 export async function topicUsage(client: ClusterClient, topics: readonly TopicMetadata[]): Promise<TopicUsage[]> {
-  const byTopic = Map.groupBy(await probePartitions(client, partitionsOf(topics)), ({ topic }) => topic);
+  const byTopic = Map.groupBy(await probePartitions(client, partitionsOf(topics), true), ({ topic }) => topic);
   return topics.map(({ name }) => {
     const partitions = byTopic.get(name!) ?? [];
     return {

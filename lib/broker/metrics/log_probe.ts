@@ -7,7 +7,7 @@ import { type Clock, finishesWithin } from "../../base/clock.ts";
 import { isControl, nextOffset } from "../../protocol/records/batch.ts";
 import { RecordsFault } from "../../protocol/records/fault.ts";
 import type { StorageResources } from "../../storage/log/resources.ts";
-import { type ClosedExtent, closedExtent } from "../../storage/unopened_log.ts";
+import { type ClosedExtent, closedExtent, wholeClosedSize } from "../../storage/unopened_log.ts";
 import { closedBatch } from "../../storage/unopened_read.ts";
 import { type Disk, ignoreDiskError } from "../../volume/disk/disk.ts";
 import type { Partition } from "../partitions/partition.ts";
@@ -31,6 +31,7 @@ export const UNKNOWN_LAG: Lag = { lag: -1, lagMs: -1 };
 /** Shorter than the timeout of requests between brokers. */
 const MAX_WAIT_MS = 3000;
 const PROBED_AT_ONCE = 4;
+const SIZED_AT_ONCE = 8;
 /** A lookup gives up after this many batches without a record. */
 const MAX_SKIPPED_BATCHES = 64;
 /** Timestamps that are kept for each partition, so that an idle group causes no reads. */
@@ -47,6 +48,8 @@ export interface LogProbeOptions {
 export class LogProbe {
   /** Extents of unopened partitions, whose files do not change. */
   readonly #closed = new WeakMap<Partition, ClosedExtent>();
+  /** Their sizes alone, which take a third of the operations to find. */
+  readonly #closedSizes = new WeakMap<Partition, number>();
   readonly #timestamps = new WeakMap<Partition, Map<number, number>>();
   #lookups = 0;
 
@@ -55,6 +58,24 @@ export class LogProbe {
   /** Returns a partition's extent if it is known without I/O. */
   extentOf(partition: Partition): ClosedExtent | undefined {
     return partition.openLog ?? (partition.state === "closed" ? undefined : this.#closed.get(partition));
+  }
+
+  /** Returns a partition's size if it is known without I/O. */
+  sizeOf(partition: Partition): number | undefined {
+    return this.extentOf(partition)?.sizeBytes ??
+      (partition.state === "closed" ? undefined : this.#closedSizes.get(partition));
+  }
+
+  /** Finds as many sizes for {@link sizeOf} as it can within `MAX_WAIT_MS`. Ignores disk errors. */
+  measureSizes(partitions: readonly Partition[]): Promise<void> {
+    const unknown = partitions.filter((one) => one.state === "unopened" && this.sizeOf(one) === undefined);
+    return this.#lookUp(unknown, SIZED_AT_ONCE, async (partition) => {
+      if (partition.isHung) return;
+      const size = await partition.located().then((directory) => wholeClosedSize(this.options.disk, directory))
+        .catch(ignoreDiskError);
+      if (size === null) await this.measure(partition);
+      else if (size !== undefined) this.#closedSizes.set(partition, size);
+    });
   }
 
   /** Reads and caches the extent of an unopened partition. Ignores disk errors. */
@@ -68,27 +89,13 @@ export class LogProbe {
 
   /** Returns the lag of each position. Values that cannot be read within `MAX_WAIT_MS` are unknown. */
   async lagsOf(positions: readonly LogPosition[]): Promise<Lag[]> {
-    const { clock, partitions } = this.options;
+    const { partitions } = this.options;
     const led = positions.map(({ topic, partition }) => partitions.get(topic, partition));
     const ages = led.map((partition, at) => partition?.isHung ? -1 : this.#knownAge(partition, positions[at].offset));
     const unknown = [...ages.keys()].filter((at) => ages[at] === undefined);
-    // Rotate the order, so that a timeout does not always hit the same positions.
-    const waiting = unknown.splice(this.#lookups % unknown.length).concat(unknown).reverse();
-    const failures: unknown[] = [];
-    const work = async () => {
-      for (let at; (at = waiting.pop()) !== undefined;) {
-        this.#lookups++;
-        try {
-          ages[at] = await this.#ageAt(led[at]!, positions[at].offset);
-        } catch (error) {
-          // Continue with the other positions if the batch thread is busy or fails.
-          failures.push(error);
-        }
-      }
-    };
-    await finishesWithin(clock, MAX_WAIT_MS, Promise.all(Array.from({ length: PROBED_AT_ONCE }, work)));
-    waiting.length = 0;
-    if (failures.length > 0) reportError(failures[0]);
+    await this.#lookUp(unknown, PROBED_AT_ONCE, async (at) => {
+      ages[at] = await this.#ageAt(led[at]!, positions[at].offset);
+    });
     return led.map((partition, at) => {
       const extent = partition && this.extentOf(partition);
       const { offset } = positions[at];
@@ -96,6 +103,24 @@ export class LogProbe {
       if (extent === undefined || offset < 0 || offset > extent.highWatermark) return UNKNOWN_LAG;
       return { lag: extent.highWatermark - Math.max(offset, extent.logStartOffset), lagMs: ages[at] ?? -1 };
     });
+  }
+
+  /** Calls `find` for the items, until `MAX_WAIT_MS` have passed. */
+  async #lookUp<T>(items: readonly T[], atOnce: number, find: (item: T) => Promise<void>): Promise<void> {
+    // Rotate the order, so that a timeout does not always hit the same items.
+    const first = this.#lookups % items.length;
+    const waiting = [...items.slice(first), ...items.slice(0, first)].reverse();
+    const failures: unknown[] = [];
+    const work = async () => {
+      for (let item; (item = waiting.pop()) !== undefined;) {
+        this.#lookups++;
+        // Continue with the other items if the batch thread is busy or fails.
+        await find(item).catch((error) => failures.push(error));
+      }
+    };
+    await finishesWithin(this.options.clock, MAX_WAIT_MS, Promise.all(Array.from({ length: atOnce }, work)));
+    waiting.length = 0;
+    if (failures.length > 0) reportError(failures[0]);
   }
 
   /** Returns the age of the first record from an offset on, or undefined if that needs I/O. */

@@ -3,14 +3,18 @@
  * large and busy the partitions are.
  */
 
-import { array, int32, int64, message, string, struct } from "../schema.ts";
+import { array, bool, int32, int64, message, string, struct } from "../schema.ts";
 
 /** Positions of a request beyond this many get no result. */
 export const MAX_LAG_POSITIONS = 1000;
 
 export const describeLagRequest = message(
   { name: "DescribeLagRequest", apiKey: 901, type: "request", versions: "0", flexible: "0+" },
-  { positions: array(struct({ topic: string(), partition: int32(), offset: int64() })) },
+  {
+    positions: array(struct({ topic: string(), partition: int32(), offset: int64() })),
+    /** Whether lags and offsets may stay unknown, which spares the leader the side files of idle partitions. */
+    isUsageOnly: bool().default(false).tagged(0, 0),
+  },
 );
 
 export const describeLagResponse = message(

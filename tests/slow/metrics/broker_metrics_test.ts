@@ -12,7 +12,7 @@ import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { batchOf, WireBroker } from "../../support/brokers/wire_broker.ts";
 import { LooseClient } from "../../support/clients/loose_client.ts";
 import { commit, scrape, scrapes, scrapeText, withHealth } from "../../support/metrics/scrape.ts";
-import { tryAdmin } from "../../support/processes/admin.ts";
+import { admin, tryAdmin } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
 
 const HOUR_MS = 3_600_000;
@@ -121,6 +121,25 @@ Deno.test("Metrics report offsets and lag without opening idle partitions, unles
     [`kaas_consumergroup_lag_seconds${ofGroup("g")}`]: 0,
     'kaas_partitions{state="unopened"}': 2,
   });
+});
+
+Deno.test("kaas topics stats only the segments of idle partitions, and sees later records", async () => {
+  const statted: string[] = [];
+  const stat: Disk["stat"] = (path) => {
+    statted.push(path);
+    return realDisk.stat(path);
+  };
+  await using wire = await WireBroker.start({ "node.id": 0 }, { disk: { ...realDisk, stat } });
+  await wire.createTopic("t", {}, 3);
+  const batch = batchOf(["a"]);
+  for (const partition of [0, 1, 1]) await wire.append("t", batch, { partition });
+  await wire.restart();
+  statted.length = 0;
+  const bytes = async () => (await admin("topics list", wire))[0].bytes;
+  assert.equal(await bytes(), 3 * batch.length);
+  assert.deepEqual(statted.filter((path) => /\/t\/\d\/./.test(path)).map((path) => path.slice(-4)), [".log", ".log"]);
+  await wire.append("t", batch);
+  assert.equal(await bytes(), 4 * batch.length);
 });
 
 Deno.test("Series beyond metrics.max.* are counted in kaas_metrics_omitted, and still in the totals", async () => {

@@ -9,6 +9,7 @@ import { describeLagRequest, describeLagResponse, MAX_LAG_POSITIONS } from "../.
 import { describeStatusRequest, describeStatusResponse } from "../../../protocol/messages/describe_status.ts";
 import { describeHealthRequest, describeHealthResponse } from "../../../protocol/messages/operations.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
+import { UNKNOWN_LAG } from "../../metrics/log_probe.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import { isKaasTool } from "../shared/own_apis.ts";
 import type { Broker } from "../shared/served_broker.ts";
@@ -67,12 +68,15 @@ export function describeLagHandler(
     request: describeLagRequest,
     response: describeLagResponse,
     isListedFor: isKaasTool,
-    async handle({ positions }, _context, access) {
+    async handle({ positions, isUsageOnly }, _context, access) {
       const asked = positions.slice(0, MAX_LAG_POSITIONS)
         .map((one) => access.allows("Describe", "topic", one.topic) ? one : { ...one, topic: "" });
       const { partitions, traffic, measurements: { probe } } = broker;
-      const lags = await probe.lagsOf(asked);
       const seesSizes = access.sees("cluster");
+      if (isUsageOnly && seesSizes) {
+        await probe.measureSizes(asked.flatMap(({ topic, partition }) => partitions.get(topic, partition) ?? []));
+      }
+      const lags = isUsageOnly ? asked.map(() => UNKNOWN_LAG) : await probe.lagsOf(asked);
       const results = asked.map(({ topic, partition }, at) => {
         const led = partitions.get(topic, partition);
         if (led === undefined) return lags[at];
@@ -82,7 +86,7 @@ export function describeLagHandler(
           ...lags[at],
           logStartOffset: extent?.logStartOffset ?? -1,
           highWatermark: extent?.highWatermark ?? -1,
-          sizeBytes: seesSizes ? extent?.sizeBytes ?? -1 : -1,
+          sizeBytes: seesSizes ? probe.sizeOf(led) ?? -1 : -1,
           bytesInPerSecond: Math.ceil(rates?.bytesInPerSecond ?? 0),
           bytesOutPerSecond: Math.ceil(rates?.bytesOutPerSecond ?? 0),
         };

@@ -7,7 +7,7 @@ import { buildEndTransactionMarker } from "../../../../../lib/protocol/records/c
 import { inspectPartition } from "../../../../../lib/storage/inspection/partition_inspection.ts";
 import { defaultLogConfig } from "../../../../../lib/storage/log/log_config.ts";
 import { readPartitionFolder } from "../../../../../lib/storage/takeover/partition_folder.ts";
-import { closedExtent, retentionDueMs } from "../../../../../lib/storage/unopened_log.ts";
+import { closedExtent, retentionDueMs, wholeClosedSize } from "../../../../../lib/storage/unopened_log.ts";
 import { laneOf, LANES } from "../../../../../lib/storage/wal/commit_table.ts";
 import { WAL_LIMITS } from "../../../../../lib/storage/wal/write_ahead_log.ts";
 import { DiskError } from "../../../../../lib/volume/disk/disk.ts";
@@ -250,6 +250,7 @@ Deno.test("An inspection opens no segment, and says when the newest records may 
   assert.match(takeover[0], /from the write-ahead log/);
   assert.doesNotMatch(world.disk.log().slice(calls).join("\n"), /(open|read).*\.(log|wal)/);
   assert.equal(await closedExtent(world.disk, folderOfPartition(0)), null);
+  assert.equal(await wholeClosedSize(world.disk, folderOfPartition(0)), null);
   await leader.stop();
   assert.equal((await inspectPartition(world.disk, folderOfPartition(0))).wal, null);
 });
