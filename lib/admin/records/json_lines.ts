@@ -180,9 +180,13 @@ function addMark(out: ByteSink, start: string, { id, digest, decoded, message }:
 function addBytes(out: ByteSink, bytes: Uint8Array | null): void {
   if (bytes === null) return out.addText("null");
   const start = out.length;
-  if (addJsonString(out, bytes) || isUtf8(bytes)) return;
+  // What begins with a NUL, as data with a schema does, is seldom text. Escaping it first would be wasted.
+  const mayBeText = bytes[0] !== 0 || isUtf8(bytes);
+  if (mayBeText && (addJsonString(out, bytes) || isUtf8(bytes))) return;
   out.length = start;
-  out.addText(`{"base64":"${bytes.toBase64()}"}`);
+  out.addText('{"base64":"');
+  out.addText(bytes.toBase64());
+  out.addText('"}');
 }
 
 function addNested(out: ByteSink, record: LineRecord, part: RecordPart): void {
@@ -191,7 +195,8 @@ function addNested(out: ByteSink, record: LineRecord, part: RecordPart): void {
   if (!isNestableText(text)) return addBytes(out, bytes);
   // Valid JSON has line breaks only between its tokens.
   const nested = text.replace(/[\r\n]/g, "").trim();
-  if (nested.length < text.length) (record.inexact ??= []).push(part);
+  if (nested.length === text.length) return out.add(bytes!);
+  (record.inexact ??= []).push(part);
   out.addText(nested);
 }
 
