@@ -1,6 +1,6 @@
 /**
- * `kaas produce` and `kaas consume` beside kcat and Python's confluent-kafka, with JSON lines of 100 bytes in one
- * partition. Each round runs all commands in a random order, and the first round does not count.
+ * `kaas produce` and `kaas consume` beside kcat and Python's confluent-kafka, with JSON lines of 100 bytes.
+ * Each round runs all commands in a random order, and the first round does not count.
  */
 
 import { Command } from "@commander-js/extra-typings";
@@ -27,6 +27,11 @@ const SCHEMA = {
  */
 const CASES: Readonly<Record<string, { kaas: string; peer?: readonly [name: string, command: string] }>> = {
   "produce FILE": { kaas: "kaas produce $NEW lines", peer: ["kcat", "kcat -P -t $NEW -l lines"] },
+  "produce from a pipe": { kaas: "cat lines | kaas produce $NEW", peer: ["kcat", "cat lines | kcat -P -t $NEW"] },
+  "produce with keys": {
+    kaas: "kaas produce $NEW keyed-lines -f '%k|%v\\n'",
+    peer: ["kcat", "kcat -P -t $NEW -K '|' -l keyed-lines"],
+  },
   "produce --schema": {
     kaas: "kaas produce $NEW lines --schema order",
     peer: ["Python", '"$PYTHON" "$PRODUCE_AVRO" $BOOTSTRAP $REGISTRY order $NEW fewer-lines'],
@@ -46,11 +51,11 @@ interface Times {
   readonly cpuSeconds: number;
 }
 
-function writeLines(path: string, count: number): void {
+function writeLines(path: string, count: number, hasKeys: boolean = false): void {
   const lines = Array.from({ length: count }, (_, id) => {
     const order = { id, customer: `customer-${id % 9973}`, total: (id % 50_000) / 100, paid: id % 3 > 0 };
     const start = JSON.stringify({ ...order, note: "" }).slice(0, -2);
-    return `${start.padEnd(LINE_BYTES - 3, "lorem ipsum ")}"}\n`;
+    return `${hasKeys ? `${order.customer}|` : ""}${start.padEnd(LINE_BYTES - 3, "lorem ipsum ")}"}\n`;
   });
   Deno.writeTextFileSync(path, lines.join(""));
 }
@@ -69,9 +74,10 @@ function cells(times: readonly Times[]): string {
 export const commandsBenchmark = new Command("commands")
   .description("kaas produce and kaas consume beside kcat and Python's confluent-kafka")
   .addOption(numberFlag("--lines <n>", "lines of input", 2_000_000))
+  .addOption(numberFlag("--partitions <n>", "partitions of the topics that are written to", 1))
   .addOption(onlyFlag(Object.keys(CASES)))
   .addOption(roundsFlag())
-  .action(async ({ lines, only, rounds }) => {
+  .action(async ({ lines, partitions, only, rounds }) => {
     requireTools("bench", ["kcat", "python3"]);
     const install = (...args: string[]) => output(`${repositoryFolder}/tests/clients/install`, args);
     await install("schemas-python");
@@ -91,6 +97,7 @@ export const commandsBenchmark = new Command("commands")
           cwd,
         });
       writeLines(`${cwd}/lines`, lines);
+      writeLines(`${cwd}/keyed-lines`, lines, true);
       writeLines(`${cwd}/fewer-lines`, lines * PYTHON_SHARE);
       await touchMemory(cwd, 10 * lines * LINE_BYTES);
       await Deno.writeTextFile(`${cwd}/order.avsc`, JSON.stringify(SCHEMA));
@@ -102,9 +109,11 @@ export const commandsBenchmark = new Command("commands")
       async function measure(command: string): Promise<Times> {
         const share = command.includes("fewer-lines") ? PYTHON_SHARE : 1;
         const [seconds, user, system, printed, written] = (await shell(`NEW=new-${runs++}
-          kaas topics create $NEW >/dev/null
+          kaas topics create $NEW --partitions ${partitions} >/dev/null
           TIMEFORMAT="%R %U %S"; { time ${command} >out 2>&3; } 3>&2 2>&1
-          wc -l <out; rm out; kcat -Q -t $NEW:0:-1 | sed 's/.* //'
+          wc -l <out; rm out; kcat -Q $(seq -f "-t $NEW:%g:-1" 0 ${
+          partitions - 1
+        }) | awk '{ sum += $NF } END { print sum }'
           kaas topics delete $NEW --yes >/dev/null`)).trim().split(/\s+/).map((text) => Number(text.replace(",", ".")));
         if (printed + written !== Math.floor(lines * share)) {
           throw new Error(`${command}: ${printed + written} records`);
