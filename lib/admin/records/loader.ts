@@ -50,7 +50,7 @@ export class RecordLoader {
   /** Sets the partitions. The topic must exist. @throws {CommandFailure} @throws {KafkaError} */
   async place(records: readonly InputRecord[]): Promise<void> {
     const { topic, options: { partitioner, keepPartitions } } = this;
-    const { length: count } = await this.leaders.partitionsOf(topic);
+    const count = await this.leaders.partitionCount(topic);
     // With one partition, all keys are where they belong.
     const keepsOwn = partitioner === undefined && count > 1;
     for (const record of records) {

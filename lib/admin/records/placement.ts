@@ -51,16 +51,17 @@ export class Placement {
    * @throws {CommandFailure} for a tombstone that may miss its key @throws {KafkaError}
    */
   async place(records: readonly NewRecord[]): Promise<void> {
-    const partitions = await this.leaders.partitionsOf(this.topic);
-    if (partitions.length === 1) return;
+    const { leaders, topic } = this;
+    const count = await leaders.partitionCount(topic);
+    if (count === 1) return;
     for (const record of records) {
       const { key = null, value = null, partition } = record;
       if (key === null || partition !== undefined) continue;
-      const { partitioner, doubt } = this.#habit ??= await habitOf(this.leaders, partitions);
+      const { partitioner, doubt } = this.#habit ??= await habitOf(leaders, await leaders.partitionsOf(topic));
       if (doubt !== undefined && value === null) {
         throw new CommandFailure(`a tombstone may miss its key, because ${doubt}. ${this.advice}`);
       }
-      record.partition = partitionOfKey(key, partitions.length, partitioner);
+      record.partition = partitionOfKey(key, count, partitioner);
     }
   }
 }

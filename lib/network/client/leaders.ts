@@ -67,10 +67,15 @@ export class Leaders {
 
   /** Returns all partitions of a topic, in order. @throws {KafkaError} */
   async partitionsOf(topic: string): Promise<TopicPartition[]> {
+    return Array.from({ length: await this.partitionCount(topic) }, (_, partition) => ({ topic, partition }));
+  }
+
+  /** @throws {KafkaError} */
+  async partitionCount(topic: string): Promise<number> {
     const known = this.#topics.get(topic);
     if (known === undefined) await this.#refresh([topic]);
     else if (this.clock.monotonicMs() - known.readMs > MAX_AGE_MS) await this.#refreshIfReachable([topic]);
-    return Array.from({ length: this.#topics.get(topic)!.leaders.size }, (_, partition) => ({ topic, partition }));
+    return this.#topics.get(topic)!.leaders.size;
   }
 
   /**

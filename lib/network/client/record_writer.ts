@@ -123,7 +123,7 @@ export class RecordWriter {
 
   /** Returns where each record was stored. @throws what {@link Leaders.ask} throws; some may have been written */
   async write(records: readonly NewRecord[]): Promise<RecordMetadata[]> {
-    const { length: count } = await this.leaders.partitionsOf(this.topic);
+    const count = await this.leaders.partitionCount(this.topic);
     const keyless = this.#anyOf(count);
     const placed = records.map((record) => ({ ...record, partition: partitionOf(record, count, keyless) }));
     const indexes = Map.groupBy(placed.keys(), (at) => placed[at].partition);
@@ -155,7 +155,7 @@ export class RecordWriter {
       let stickyBytes = 0;
       try {
         for await (const records of source) {
-          const { length: count } = await this.leaders.partitionsOf(this.topic);
+          const count = await this.leaders.partitionCount(this.topic);
           if (round === null || stickyBytes >= STICKY_BYTES) {
             keyless = this.#anyOf(count);
             stickyBytes = 0;
