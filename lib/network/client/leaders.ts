@@ -14,7 +14,7 @@ export interface Brokers {
   /** How long a failing request is retried. */
   readonly timeoutMs: number;
   metadata(topics: readonly string[]): Promise<ValueOf<typeof metadataResponse>>;
-  /** Sends a request to one broker. Calls for different brokers may overlap. */
+  /** Sends a request to one broker. Calls may overlap. */
   node<Input, Value>(
     nodeId: number,
     request: Message<unknown, Input>,

@@ -9,14 +9,9 @@ import type { TopicPartition } from "../../base/topic_partition.ts";
 import { initProducerIdRequest, initProducerIdResponse } from "../../protocol/messages/init_producer_id.ts";
 import { produceRequest, produceResponse } from "../../protocol/messages/produce.ts";
 import { Compression, incrementSequence } from "../../protocol/records/batch.ts";
-import { ByteSink } from "../../protocol/records/byte_sink.ts";
-import {
-  type BatchRecord,
-  type RecordInput,
-  recordsOf,
-  RecordsWriter,
-  wrapInBatch,
-} from "../../protocol/records/record.ts";
+import type { ByteSink } from "../../protocol/records/byte_sink.ts";
+import { type RecordInput, type RecordsWriter, wrapInBatch } from "../../protocol/records/record.ts";
+import { Backlog } from "./backlog.ts";
 import { keysOf, type Leaders } from "./leaders.ts";
 import { partitionOfKey } from "./partitioner.ts";
 
@@ -41,69 +36,21 @@ interface Producer {
 
 interface Batch extends TopicPartition {
   readonly records: RecordsWriter;
+  readonly baseSequence: number;
   readonly bytes: Uint8Array;
 }
 
-/** Is told where a batch was stored. */
+/** Is told where a batch was stored. After a retry, that may not be in the order of the offsets. */
 type OnStored = (first: RecordMetadata, count: number) => void;
 
+/** With a second round of requests, the broker works on one while the other is built and sent. */
+const MAX_ROUNDS = 2;
 /** No more records are taken while this much is not acknowledged. */
 const MAX_BACKLOG_BYTES = 4 * 1024 * 1024;
-/** A buffer that is kept has at most 1 MiB. */
-const MAX_SPARES = 64;
 /** Records without a key stay with their partition for this many bytes, unless all were acknowledged before that. */
 const STICKY_BYTES = 1024 * 1024;
 /** For `max.message.bytes` and for `segment.bytes`. */
 const TOO_LARGE: readonly number[] = [ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE];
-
-/** Encoded records that wait to be sent. They hold no object each, so the garbage collector has nothing to copy. */
-class Backlog {
-  /** The size of the records, which includes those that are being sent. */
-  bytes = 0;
-  /** The batches of each partition, in order. No list is empty. */
-  readonly queues = new Map<number, RecordsWriter[]>();
-
-  /** @param spares memory of former batches */
-  constructor(private readonly spares: ByteSink[]) {}
-
-  add(partition: number, record: RecordInput, nowMs: number, batchBytes: number): void {
-    let queue = this.queues.get(partition);
-    if (queue === undefined) this.queues.set(partition, queue = [this.#newBatch()]);
-    else if (queue[queue.length - 1].length >= batchBytes) queue.push(this.#newBatch());
-    const batch = queue[queue.length - 1];
-    const before = batch.length;
-    batch.add(record, record.timestamp ?? nowMs);
-    this.bytes += batch.length - before;
-  }
-
-  /** Removes the first batch of a partition, so that it gets no more records. */
-  take(partition: number): RecordsWriter {
-    const queue = this.queues.get(partition)!;
-    if (queue.length === 1) this.queues.delete(partition);
-    return queue.shift()!;
-  }
-
-  /** Puts back a batch that was taken, and cuts the partition's records into smaller batches. */
-  split(partition: number, taken: RecordsWriter, batchBytes: number): void {
-    const batches = [taken, ...this.queues.get(partition) ?? []];
-    this.queues.delete(partition);
-    for (const batch of batches) {
-      const records = recordsOf(wrapInBatch(batch), Infinity) as BatchRecord[];
-      this.release(batch);
-      for (const record of records) this.add(partition, record, 0, batchBytes);
-    }
-  }
-
-  /** Forgets a batch that was taken. Its memory is used again. */
-  release(batch: RecordsWriter): void {
-    this.bytes -= batch.length;
-    if (this.spares.length < MAX_SPARES) this.spares.push(batch.sink);
-  }
-
-  #newBatch(): RecordsWriter {
-    return new RecordsWriter(null, this.spares.pop());
-  }
-}
 
 /** Writes to one topic. One `write` or `writeAll` at a time. */
 export class RecordWriter {
@@ -128,14 +75,16 @@ export class RecordWriter {
     const placed = records.map((record) => ({ ...record, partition: partitionOf(record, count, keyless) }));
     const indexes = Map.groupBy(placed.keys(), (at) => placed[at].partition);
     const written = new Array<RecordMetadata>(records.length);
-    await this.writeAll([placed], ({ partition, offset }, count) => {
+    const batches: (RecordMetadata & { readonly count: number })[] = [];
+    await this.writeAll([placed], (first, count) => batches.push({ ...first, count }));
+    for (let { partition, offset, count } of batches.sort((a, b) => a.offset - b.offset)) {
       for (const at of indexes.get(partition)!.splice(0, count)) written[at] = { partition, offset: offset++ };
-    });
+    }
     return written;
   }
 
   /**
-   * Writes records as they come. Those that come while a request is under way go into the next.
+   * Writes records as they come. Those that come while requests are under way go into the next.
    * @throws what {@link write} throws, at once; or what `source` throws, after its earlier records were written
    */
   async writeAll(
@@ -144,29 +93,36 @@ export class RecordWriter {
   ): Promise<void> {
     const backlog = new Backlog(this.#spares);
     const failure = Promise.withResolvers<never>();
-    /** A round that has failed stays here, so that nothing is sent after a gap. */
-    let round: Promise<void> | null = null;
-    const send = (): void => {
-      round = backlog.queues.size === 0 ? null : this.#sendRound(backlog, onStored).then(send);
-      round?.catch(failure.reject);
-    };
+    let sending: Promise<void> | null = null;
+    let hasFailed = false;
     const fill = async (): Promise<void> => {
       let keyless = 0;
       let stickyBytes = 0;
       try {
         for await (const records of source) {
           const count = await this.leaders.partitionCount(this.topic);
-          if (round === null || stickyBytes >= STICKY_BYTES) {
+          if (sending === null || stickyBytes >= STICKY_BYTES) {
             keyless = this.#anyOf(count);
             stickyBytes = 0;
           }
           stickyBytes += this.#add(backlog, records, count, keyless);
-          if (round === null) send();
-          while (backlog.bytes > MAX_BACKLOG_BYTES) await round;
+          if (sending === null) send();
+          else backlog.notify();
+          while (backlog.bytes > MAX_BACKLOG_BYTES && !hasFailed) await backlog.changed();
+          if (hasFailed) return;
         }
       } finally {
-        while (round !== null) await round;
+        while (sending !== null) await sending;
       }
+    };
+    /** After a failure, `sending` stays rejected, so that nothing is sent after a gap. */
+    const send = (): void => {
+      sending = backlog.queues.size === 0 ? null : this.#sendAll(backlog, onStored).then(send);
+      sending?.catch((error) => {
+        hasFailed = true;
+        failure.reject(error);
+        backlog.notify();
+      });
     };
     await Promise.race([fill(), failure.promise]);
   }
@@ -199,24 +155,79 @@ export class RecordWriter {
     return producer!;
   }
 
-  /** Sends the first batch of each partition. One that is too large returns to the backlog. */
-  async #sendRound(backlog: Backlog, onStored?: OnStored): Promise<void> {
-    const { topic, compression, leaders: { brokers } } = this;
+  /** Sends the backlog in rounds, each with one batch for each partition, until it is empty or a batch has to go back. */
+  async #sendAll(backlog: Backlog, onStored?: OnStored): Promise<void> {
+    const { topic, compression } = this;
     const producer = this.#producer ?? await this.#register({ topic, partition: [...backlog.queues.keys()][0] });
     // After a failure the sequence numbers are unknown, and the next write needs a new producer id.
     this.#producer = null;
     const { sequences, producerId, producerEpoch } = producer;
-    const batches = [...backlog.queues.keys()].map((partition): Batch => {
+    const unstored = new Set<Batch>();
+    /** A broker refuses a gap only if it knows the producer. Until that is certain, a batch must follow no other. */
+    const unproven = new Set<number>();
+    const proven = new Set<number>();
+    const failures: unknown[] = [];
+    let rounds = 0;
+    let ended = Promise.resolve();
+    let unstoredBytes = 0;
+    let isHalted = false;
+    const take = (partition: number): Batch => {
       const records = backlog.take(partition);
-      const header = { producerId, producerEpoch, compression, baseSequence: sequences[partition] ?? 0 };
-      return { topic, partition, records, bytes: wrapInBatch(records, header) };
-    });
-    const stored = ({ partition, records }: Batch, offset: number): void => {
-      sequences[partition] = incrementSequence(sequences[partition] ?? 0, records.count);
+      const baseSequence = sequences[partition] ?? 0;
+      const bytes = wrapInBatch(records, { producerId, producerEpoch, compression, baseSequence });
+      const batch = { topic, partition, records, baseSequence, bytes };
+      sequences[partition] = incrementSequence(baseSequence, records.count);
+      if (!proven.has(partition)) unproven.add(partition);
+      unstored.add(batch);
+      unstoredBytes += records.length;
+      return batch;
+    };
+    const stored = (batch: Batch, offset: number): void => {
+      const { partition, records } = batch;
+      proven.add(partition);
+      unproven.delete(partition);
+      unstored.delete(batch);
+      unstoredBytes -= records.length;
       this.acknowledged += records.count;
       onStored?.({ partition, offset }, records.count);
       backlog.release(records);
     };
+    do {
+      const isDue = rounds === 0 || (rounds < MAX_ROUNDS && backlog.bytes - unstoredBytes >= this.#batchBytes);
+      const batches = isDue && !isHalted
+        ? [...backlog.queues.keys()].filter((one) => !unproven.has(one)).map(take)
+        : [];
+      if (batches.length === 0) {
+        if (rounds > 0) await backlog.changed();
+        continue;
+      }
+      const round = this.#send(batches, rounds++ > 0, stored).catch((error) => failures.push(error)).then(() => {
+        isHalted ||= batches.some((batch) => unstored.has(batch));
+      });
+      // Rounds end in order, since a broker recognizes a retry only among a producer's last five batches.
+      ended = ended.then(() => round).then(() => {
+        rounds--;
+        backlog.notify();
+      });
+    } while (rounds > 0 || (!isHalted && backlog.queues.size > 0));
+    if (failures.length > 0) throw failures[0];
+    for (const { partition, records, baseSequence } of [...unstored].reverse()) {
+      backlog.putBack(partition, records, this.#batchBytes);
+      sequences[partition] = baseSequence;
+    }
+    this.#producer = producer;
+  }
+
+  /**
+   * Calls `stored` for each batch, except for those that are too large, and those that have overtaken another.
+   * @param isFollowing whether earlier batches are still under way
+   */
+  async #send(
+    batches: readonly Batch[],
+    isFollowing: boolean,
+    stored: (batch: Batch, baseOffset: number) => void,
+  ): Promise<void> {
+    const { brokers } = this.leaders;
     const halfBytes = this.#batchBytes / 2;
     await this.leaders.ask(batches, async (nodeId, led) => {
       const { responses: [reply] } = await brokers.node(nodeId, produceRequest, produceResponse, {
@@ -229,13 +240,13 @@ export class RecordWriter {
       return reply.partitionResponses.flatMap(({ index, errorCode, errorMessage, recordErrors, baseOffset }) => {
         const key = keysOf(led, this.topic).get(index)!;
         if (errorCode === ErrorCode.NONE) stored(key, baseOffset);
-        else if (TOO_LARGE.includes(errorCode) && key.records.count > 1) {
-          backlog.split(key.partition, key.records, this.#batchBytes = halfBytes);
-        } else return [{ key, errorCode, errorMessage: recordErrors[0]?.batchIndexErrorMessage ?? errorMessage }];
+        else if (TOO_LARGE.includes(errorCode) && key.records.count > 1) this.#batchBytes = halfBytes;
+        else if (!isFollowing || errorCode !== ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER) {
+          return [{ key, errorCode, errorMessage: recordErrors[0]?.batchIndexErrorMessage ?? errorMessage }];
+        }
         return [];
       });
     }, "Write");
-    this.#producer = producer;
   }
 }
 

@@ -1,6 +1,7 @@
 /** The record reader and writer, when responses are lost or the log changes under them. */
 
 import assert from "node:assert/strict";
+import { Mutex } from "../../../../lib/base/async/mutex.ts";
 import { systemClock, systemRandom } from "../../../../lib/base/clock.ts";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { type Brokers, Leaders } from "../../../../lib/network/client/leaders.ts";
@@ -18,16 +19,20 @@ import { ManualClock } from "../../storage/support.ts";
 /** Loses the first response of each API. */
 function lossy({ client }: WireBroker): Brokers {
   const lost = new Set<number>();
+  // The test's client takes one call at a time.
+  const mutex = new Mutex();
   return {
     timeoutMs: 30_000,
     metadata: (names) =>
-      client.call(metadataRequest, metadataResponse, 12, {
-        topics: names.map((name) => ({ name, topicId: ZERO_UUID })),
-        allowAutoTopicCreation: false,
-        includeTopicAuthorizedOperations: false,
-      }),
+      mutex.run(() =>
+        client.call(metadataRequest, metadataResponse, 12, {
+          topics: names.map((name) => ({ name, topicId: ZERO_UUID })),
+          allowAutoTopicCreation: false,
+          includeTopicAuthorizedOperations: false,
+        })
+      ),
     async node(_, request, response, value) {
-      const reply = await client.call(request, response, request.maxVersion, value);
+      const reply = await mutex.run(() => client.call(request, response, request.maxVersion, value));
       if (lost.has(request.apiKey)) return reply;
       lost.add(request.apiKey);
       throw new Error("connection lost");
@@ -138,3 +143,26 @@ Deno.test("RecordWriter keeps a few records without a key in one partition", asy
   await new RecordWriter(leaders, systemRandom, "t").writeAll(Array.from({ length: 20 }, () => [{ value: "v" }]));
   assert.equal((await contentOf(leaders, "t")).size, 1);
 });
+
+for (const trouble of ["request", "response"]) {
+  Deno.test(`RecordWriter neither reorders nor repeats records when batches overtake a lost ${trouble}`, async () => {
+    await using wire = await WireBroker.start();
+    await wire.createTopic("t");
+    const brokers = lossy(wire);
+    let requests = 0;
+    const node: Brokers["node"] = async (...call) => {
+      const isLost = ++requests % 4 === 0;
+      if (isLost && trouble === "request") throw new Error("connection lost");
+      const reply = await brokers.node(...call);
+      if (isLost) throw new Error("connection lost");
+      return reply;
+    };
+    const leaders = new Leaders({ ...brokers, node }, systemClock);
+    const value = new Uint8Array(100_000);
+    const numbers = Array.from({ length: 100 }, (_, at) => at);
+    const records = numbers.map((at) => ({ key: Uint8Array.of(at), value }));
+    const written = await new RecordWriter(leaders, systemRandom, "t").write(records);
+    assert.deepEqual(written.map(({ offset }) => offset), numbers);
+    assert.deepEqual((await contentOf(leaders, "t")).get(0)!.map(({ key }) => key![0]), numbers);
+  });
+}
