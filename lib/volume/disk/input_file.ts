@@ -43,8 +43,22 @@ export async function readInputText(path: string, maxMiB = SMALL_FILE_MIB): Prom
 /** Yields the bytes of a file, or of standard input for `-`, as they arrive. @throws the system error */
 export async function* inputChunks(path: string): AsyncGenerator<Uint8Array> {
   using file = path === "-" ? null : await Deno.open(path);
-  const buffer = new Uint8Array(CHUNK_BYTES);
-  for (let count; (count = await (file ?? Deno.stdin).read(buffer)) !== null;) yield buffer.slice(0, count);
+  let buffer = new Uint8Array(CHUNK_BYTES);
+  const read = (): Promise<number | null> => (file ?? Deno.stdin).read(buffer);
+  for (let count = await read(); count !== null;) {
+    if (count < buffer.length) {
+      yield buffer.slice(0, count);
+      count = await read();
+      continue;
+    }
+    // A full buffer is not copied, and more is likely to follow, so that is read while this one is in use.
+    const full = buffer;
+    buffer = new Uint8Array(CHUNK_BYTES);
+    const coming = read();
+    coming.catch(() => {});
+    yield full;
+    count = await coming;
+  }
 }
 
 /** Joins chunks. Counts while it reads, since pipes and devices have no size. @throws {RangeError} above `maxMiB` */
