@@ -20,6 +20,8 @@ export interface InputLayout {
   readonly terminator: Uint8Array | null;
   /** Whether every piece is a record, so that a file need not be parsed before it is written. */
   readonly takesAnything?: boolean;
+  /** Returns whether a piece is a record, without making one. Only for records that need no other check. */
+  readonly matches?: ((bytes: ByteSearch, start: number, end: number) => boolean) | undefined;
   /** Returns why a piece of the input is not to be written, to follow "N lines"; null for a record. */
   whySkipped?(bytes: Uint8Array, topic: string): string | null;
   /** Parses the piece `[start, end)`. @throws {SyntaxError} */
@@ -113,21 +115,29 @@ export function formatLayout(format: string): InputLayout {
       "--format: expected fields with text between them, such as '%k %v\\n'; for JSON, use --json",
     ]);
   }
-  const mismatch = () => new SyntaxError(`does not match the format ${format}`);
+  /** Returns whether a piece matches. Sets the fields of `record`, if there is one. */
+  const matches = (bytes: ByteSearch, start: number, end: number, record?: NewRecord): boolean => {
+    if (prefix.length > 0 && bytes.indexOf(prefix, start, end) !== start) return false;
+    start += prefix.length;
+    for (let at = 0; at < separators.length; at++) {
+      const fieldEnd = bytes.indexOf(separators[at], start, end);
+      if (fieldEnd < 0) return false;
+      if (record) fields[at](record, bytes.subarray(start, fieldEnd));
+      start = fieldEnd + separators[at].length;
+    }
+    if (record) fields[separators.length](record, bytes.subarray(start, end));
+    return true;
+  };
+  // Numbers, and the tombstones of a format without a value, can be refused.
+  const isAlwaysTaken = fields.includes(parsed["%v"]) && !fields.includes(parsed["%p"]) &&
+    !fields.includes(parsed["%T"]);
   return {
     terminator: terminator.length === 0 ? Uint8Array.of(0x0a) : terminator,
     takesAnything: prefix.length === 0 && fields.length === 1 && fields[0] === parsed["%v"],
+    matches: isAlwaysTaken ? matches : undefined,
     parse(bytes, start, end) {
       const record: NewRecord = { partition: undefined, key: null, value: undefined };
-      if (prefix.length > 0 && bytes.indexOf(prefix, start, end) !== start) throw mismatch();
-      start += prefix.length;
-      for (let at = 0; at < separators.length; at++) {
-        const fieldEnd = bytes.indexOf(separators[at], start, end);
-        if (fieldEnd < 0) throw mismatch();
-        fields[at](record, bytes.subarray(start, fieldEnd));
-        start = fieldEnd + separators[at].length;
-      }
-      fields[separators.length](record, bytes.subarray(start, end));
+      if (!matches(bytes, start, end, record)) throw new SyntaxError(`does not match the format ${format}`);
       return record;
     },
   };

@@ -62,7 +62,7 @@ export async function* readRecords(
   const failure = (problem: string) => new CommandFailure(`${input.name}, ${unit} ${count + 1}: ${problem}`);
   try {
     const gap = terminator?.length ?? 0;
-    for await (const pieces of split(text ? { ...input, chunks: textOf(input, text) } : input, terminator)) {
+    for await (const pieces of split(asText(input, text), terminator)) {
       const { bytes, ends } = pieces;
       const records: InputRecord[] = [];
       let problem: string | null = null;
@@ -96,13 +96,26 @@ export async function* readRecords(
 
 /** Returns whether {@link readRecords} is known to accept a file, which takes only a look at its bytes. */
 export async function isPlainlyValid(file: Input, { layout, text }: Reading): Promise<boolean> {
-  if (!layout.takesAnything || text === null) return layout.takesAnything === true;
+  const { takesAnything, matches, terminator } = layout;
   try {
-    for await (const _ of utf8Chunks(file.chunks));
+    if (takesAnything) {
+      if (text !== null) { for await (const _ of utf8Chunks(file.chunks)); }
+      return true;
+    }
+    if (matches === undefined) return false;
+    for await (const { bytes, start: first, ends } of split(asText(file, text), terminator)) {
+      for (let at = 0, start = first; at < ends.length; start = ends[at++] + terminator!.length) {
+        if (!matches(bytes, start, ends[at])) return false;
+      }
+    }
     return true;
   } catch {
     return false;
   }
+}
+
+function asText(input: Input, text: TextRules | null): Input {
+  return text ? { ...input, chunks: textOf(input, text) } : input;
 }
 
 async function* textOf({ chunks }: Input, { keepsCrlf }: TextRules): AsyncGenerator<Uint8Array> {

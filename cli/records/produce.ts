@@ -137,6 +137,7 @@ function layoutOf(options: ProduceOptions): InputLayout {
   return {
     ...layout,
     takesAnything: layout.takesAnything === true && (schema ?? keySchema) === undefined,
+    matches: (schema ?? keySchema ?? options.tombstones) === undefined ? layout.matches : undefined,
     parse(bytes, start, end) {
       const record = parse(bytes, start, end);
       record.partition ??= options.partition;
