@@ -2,6 +2,7 @@
 
 import { Buffer } from "node:buffer";
 import type { InputRecord } from "../../lib/admin/records/json_lines.ts";
+import type { ByteSearch } from "../../lib/base/byte_search.ts";
 import { UsageError } from "../../lib/base/command_errors.ts";
 import { printable } from "../../lib/base/text_table.ts";
 import type { ReadRecord } from "../../lib/network/client/record_reader.ts";
@@ -19,10 +20,12 @@ export interface InputLayout {
   readonly terminator: Uint8Array | null;
   /** Whether every piece is a record, so that a file need not be parsed before it is written. */
   readonly takesAnything?: boolean;
+  /** Returns whether a piece is a record, without making one. Only for records that need no other check. */
+  readonly matches?: ((bytes: ByteSearch, start: number, end: number) => boolean) | undefined;
   /** Returns why a piece of the input is not to be written, to follow "N lines"; null for a record. */
   whySkipped?(bytes: Uint8Array, topic: string): string | null;
-  /** @throws {SyntaxError} */
-  parse(bytes: Uint8Array): InputRecord;
+  /** Parses the piece `[start, end)`. @throws {SyntaxError} */
+  parse(bytes: ByteSearch, start: number, end: number): InputRecord;
 }
 
 const ESCAPES: Readonly<Record<string, string>> = {
@@ -112,34 +115,32 @@ export function formatLayout(format: string): InputLayout {
       "--format: expected fields with text between them, such as '%k %v\\n'; for JSON, use --json",
     ]);
   }
-  const mismatch = () => new SyntaxError(`does not match the format ${format}`);
+  /** Returns whether a piece matches. Sets the fields of `record`, if there is one. */
+  const matches = (bytes: ByteSearch, start: number, end: number, record?: NewRecord): boolean => {
+    if (prefix.length > 0 && bytes.indexOf(prefix, start, end) !== start) return false;
+    start += prefix.length;
+    for (let at = 0; at < separators.length; at++) {
+      const fieldEnd = bytes.indexOf(separators[at], start, end);
+      if (fieldEnd < 0) return false;
+      if (record) fields[at](record, bytes.subarray(start, fieldEnd));
+      start = fieldEnd + separators[at].length;
+    }
+    if (record) fields[separators.length](record, bytes.subarray(start, end));
+    return true;
+  };
+  // Numbers, and the tombstones of a format without a value, can be refused.
+  const isAlwaysTaken = fields.includes(parsed["%v"]) && !fields.includes(parsed["%p"]) &&
+    !fields.includes(parsed["%T"]);
   return {
     terminator: terminator.length === 0 ? Uint8Array.of(0x0a) : terminator,
     takesAnything: prefix.length === 0 && fields.length === 1 && fields[0] === parsed["%v"],
-    parse(bytes) {
+    matches: isAlwaysTaken ? matches : undefined,
+    parse(bytes, start, end) {
       const record: NewRecord = { partition: undefined, key: null, value: undefined };
-      let start = prefix.length;
-      if (start > 0 && indexOfBytes(bytes, prefix, 0) !== 0) throw mismatch();
-      for (let at = 0; at < separators.length; at++) {
-        const end = indexOfBytes(bytes, separators[at], start);
-        if (end < 0) throw mismatch();
-        fields[at](record, bytes.subarray(start, end));
-        start = end + separators[at].length;
-      }
-      fields[separators.length](record, start === 0 ? bytes : bytes.subarray(start));
+      if (!matches(bytes, start, end, record)) throw new SyntaxError(`does not match the format ${format}`);
       return record;
     },
   };
-}
-
-/** Returns where `sought` first occurs from `start` on, or −1. Buffer's search takes longer to call than a line to scan. */
-export function indexOfBytes(bytes: Uint8Array, sought: Uint8Array, start: number): number {
-  for (let at = start; (at = bytes.indexOf(sought[0], at)) >= 0; at++) {
-    let equal = 1;
-    while (equal < sought.length && bytes[at + equal] === sought[equal]) equal++;
-    if (equal === sought.length) return at;
-  }
-  return -1;
 }
 
 /** Parses `NAME=TEXT`. A name alone has a null value. */
