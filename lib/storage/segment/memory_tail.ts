@@ -53,9 +53,9 @@ export class TailMemory {
   #newest: Chunk | null = null;
   /**
    * Chunks for reuse, by their size. A chunk outlives V8's young generation, so each new one costs page faults, and
-   * brings the next major garbage collection nearer. The lists are held weakly, so that the memory of a burst is freed.
+   * brings the next major garbage collection nearer. They are held weakly, so that the memory of a burst is freed.
    */
-  readonly #spare = new Map<number, WeakRef<Chunk[]>>();
+  readonly #spare = new Map<number, WeakRef<Chunk>[]>();
   #cachedBytes = 0;
   #pendingBytes = 0;
   /** Resolves when the pending bytes drop below their limit; null if no caller is waiting. */
@@ -98,16 +98,15 @@ export class TailMemory {
 
   /** Returns a chunk whose bytes have any content. For {@link MemoryTail} only. */
   take(size: number): Chunk {
-    return this.#spare.get(size)?.deref()?.pop() ?? new Chunk(new Uint8Array(size));
+    return this.#spare.get(size)?.pop()?.deref() ?? new Chunk(new Uint8Array(size));
   }
 
   /** Takes back a chunk that nothing refers to. For {@link MemoryTail} only. */
   giveBack(chunk: Chunk): void {
     const size = chunk.bytes.length;
     if (size > MAX_CHUNK_BYTES) return;
-    let spare = this.#spare.get(size)?.deref();
-    if (spare === undefined) this.#spare.set(size, new WeakRef(spare = []));
-    if (spare.length * size <= this.maxCachedBytes) spare.push(chunk);
+    if (!this.#spare.has(size)) this.#spare.set(size, []);
+    this.#spare.get(size)!.push(new WeakRef(chunk));
   }
 
   /** Makes a chunk evictable, and evicts the oldest. For {@link MemoryTail} only. */
@@ -229,7 +228,7 @@ export class MemoryTail {
       }
       const to = endOf(joined.at(-1) ?? first);
       let bytes = first.bytes.subarray(from - first.position, to - first.position);
-      const copy = joined.length > 0 ? this.#memory.take(sizeClassOf(to - from)) : null;
+      const copy = joined.length > 0 ? this.#memory.take(JOINED_BYTES) : null;
       if (copy !== null) this.read(from, bytes = copy.bytes.subarray(0, to - from));
       await write(from, bytes);
       if (copy !== null) this.#memory.giveBack(copy);
