@@ -6,7 +6,7 @@ import { mayLackRecords } from "../../storage/unopened_log.ts";
 import { DiskError, ignoreDiskError } from "../../volume/disk/disk.ts";
 import { Fence, LEADER_ROLE } from "../../volume/fence.ts";
 import { type AssignedPartition, Partition, type PartitionsOptions, type SharedOptions } from "./partition.ts";
-import { TakeoverQueue } from "./takeover_queue.ts";
+import { Openings, TakeoverQueue } from "./takeover_queue.ts";
 
 /** A burst is this many partitions opened by requests, each within {@link BURST_GAP_MS} of the previous one. */
 const BURST_OPENS = 8;
@@ -32,7 +32,7 @@ export class Partitions {
     this.takeovers = new TakeoverQueue(options.clock);
     this.#shared = {
       ...options,
-      openings: new Map(),
+      openings: new Openings(),
       ailing: new Set(),
       takeovers: this.takeovers,
       onFirstUse: this.#openAhead,

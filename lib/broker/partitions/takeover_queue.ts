@@ -18,6 +18,27 @@ const AT_ONCE = 64;
 /** A takeover that runs this long, because it hangs or has much to scan, no longer holds up the others. */
 const SLOW_MS = 1000;
 
+/** When each takeover in progress began, in monotonic ms. */
+export class Openings {
+  readonly #beganMs = new Map<Partition, number>();
+  /** Remembered, because a `Map` scans its deleted entries to find the first, and a request asks for each partition. */
+  #oldestMs: number | undefined;
+
+  /** There must be a takeover in progress. */
+  get oldestMs(): number {
+    return this.#oldestMs ??= this.#beganMs.values().next().value!;
+  }
+
+  begin(partition: Partition, nowMs: number): void {
+    this.#beganMs.set(partition, nowMs);
+  }
+
+  end(partition: Partition): void {
+    this.#beganMs.delete(partition);
+    this.#oldestMs = undefined;
+  }
+}
+
 export class TakeoverQueue {
   /** By the id of the data folder, so that a hung folder does not hold up the others. The home folder has none. */
   readonly #folders = new Map<string | null, { count: number; readonly waiting: (() => void)[] }>();
