@@ -44,8 +44,6 @@ export interface CreateStorageOptions {
   readonly batchThread: BatchThread;
   readonly yielder: Yielder;
   readonly remote: RemoteReader;
-  /** Returns false while processes of the previous release may use the volume. */
-  hasCurrentFormat(): boolean;
 }
 
 /** The partitions that a broker leads, and what they share. */
@@ -65,7 +63,7 @@ export interface PartitionStorage {
 export async function createStorage(platform: Platform, options: CreateStorageOptions): Promise<PartitionStorage> {
   const { disk, clock, logger } = platform;
   const { config, dataFolder, folders, guardedDisk, membership, topicStore, topics } = options;
-  const { barrier, batchThread, yielder, remote, hasCurrentFormat: mayOverwrite } = options;
+  const { barrier, batchThread, yielder, remote } = options;
   // Each data folder has its own tails and write-ahead log.
   const sizes = bufferSizes(config, folders.paths.length);
   const resources = storageResources(clock, batchThread, yielder, { ...sizes.logs, remote });
@@ -79,7 +77,6 @@ export async function createStorage(platform: Platform, options: CreateStorageOp
     barrier,
     resources,
     limits,
-    mayOverwrite,
   });
   const checkpoints = new CheckpointScheduler(clock, SCAN_BUDGET_BYTES / config.workers);
   const moves = new PartitionMoves(clock);

@@ -20,7 +20,6 @@ export interface WriteAheadLogsOptions {
   readonly barrier: CommitBarrier;
   readonly resources: FolderResources;
   readonly limits: typeof WAL_LIMITS;
-  mayOverwrite(): boolean;
 }
 
 /** The write-back counts as behind for this long after commits have waited for it. */
@@ -53,7 +52,6 @@ export class WriteAheadLogs implements MembershipListener {
       limits: this.options.limits,
       counters: this.#countersOf(dataFolder),
       roomBytes: () => space.roomBytes,
-      mayOverwrite: this.options.mayOverwrite,
       onLeftovers: () => this.onLeftovers?.(dataFolder),
     });
     this.current.set(dataFolder, wal);

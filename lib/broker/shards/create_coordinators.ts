@@ -40,7 +40,6 @@ export interface CreateCoordinatorsOptions {
   readonly deleted: DeletedTopics;
   readonly partitions: Partitions;
   readonly authorizer: Authorizer;
-  readonly hasCurrentFormat: () => boolean;
   readonly memory: MemoryBudget;
   readonly barrier: CommitBarrier;
   /** Collects the journals that need a repair. */
@@ -76,7 +75,6 @@ export function createCoordinators(
     deleted,
     random,
     authorizer,
-    hasCurrentFormat: options.hasCurrentFormat,
   });
   const producerIds = new ProducerIds(disk, clusterPath(dataFolder, "producer_ids"), nodeId);
   const verificationGuards = new VerificationGuards();

@@ -36,7 +36,6 @@ export interface GroupCoordinatorsOptions {
   readonly random: Random;
   readonly config: BrokerConfig;
   readonly authorizer: Authorizer;
-  readonly hasCurrentFormat: () => boolean;
 }
 
 /** The offsets of a deleted topic are saved in files of about so many, and the event loop runs in between. */
@@ -173,7 +172,6 @@ function coordinatorOptions(options: GroupCoordinatorsOptions): Omit<Coordinator
     clock,
     random,
     memory: options.shards.memory,
-    hasCurrentFormat: options.hasCurrentFormat,
     topics: topicViewOf(options),
     settings(groupId) {
       const key = (groupId === undefined ? undefined : config.groupOverrides.get(groupId)) ?? config;

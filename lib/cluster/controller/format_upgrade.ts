@@ -8,28 +8,24 @@
  * So at least one of the two sees the other. `cluster.json` gets the format last, and only then may the format be used.
  */
 
-import { repeat, sleep } from "../../base/clock.ts";
-import type { Logger } from "../../base/observability/logger.ts";
-import { ignoreDiskError } from "../../volume/disk/disk.ts";
+import { sleep } from "../../base/clock.ts";
 import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
 import { clusterFolderOf, entryPath } from "../../volume/layout.ts";
-import {
-  announcementPath,
-  FORMAT_VERSION,
-  PREVIOUS_FORMAT,
-  requireKnownFormat,
-} from "../../volume/state/format_version.ts";
+import { announcementPath, requireKnownFormat } from "../../volume/state/format_version.ts";
 import { formatOf, type LeaseRecord, parseLease } from "../lease/lease.ts";
 import { LeaseWatch } from "../lease/lease_watch.ts";
 import { brokersFolder } from "../membership/membership.ts";
 import { controllersFolder, type VolumeView } from "./create_controller.ts";
 
-const RETRY_MS = 5000;
+/** The oldest release whose brokers this one can join: the previous one. */
+const OLDEST_PEER = "0.8.0";
+/** Its leases name no version. Those of earlier releases are refused for their format. */
+const FIRST_OF_FORMAT_4 = "0.8.0";
 
 type Volume = Pick<VolumeView, "disk" | "clock" | "dataFolder" | "durationMs">;
 
-/** A broker or controller that cannot read the new format is running. */
+/** A broker or controller is running that cannot read the new format, or that is too old to join. */
 export class OlderVersionError extends Error {
   override readonly name = "OlderVersionError";
 
@@ -44,7 +40,7 @@ export class OlderVersionError extends Error {
 /**
  * Resolves when the volume durably has `format`, and no process that cannot read it has a session or will get one.
  * Waits for the sessions of crashed processes to expire. A missing `cluster.json` is left to the caller.
- * @throws {OlderVersionError} a version that can also write the volume's present format may do so, and try again later
+ * @throws {OlderVersionError}
  * @throws {UnknownFormatError} if the volume has a later format
  * @throws {DiskError}
  */
@@ -56,12 +52,13 @@ export async function raiseFormat(volume: Volume, format: number): Promise<void>
   const folders = [brokersFolder(dataFolder), controllersFolder(dataFolder)];
   const watches = folders.map((folder) => new LeaseWatch({ ...volume, folder, parse: parseLease }));
   watches.push(new LeaseWatch({ ...volume, folder: clusterFolder, names: /^controller\.lease$/, parse: parseLease }));
+  const isOlder = (record: LeaseRecord) => formatOf(record) < format;
   // An announcement would keep the processes of a running cluster from starting again.
-  await awaitOlderSessions(volume, watches, format);
+  await awaitOlderSessions(volume, watches, isOlder);
 
   await createMarker(disk, announcementPath(dataFolder, format));
   await disk.syncFolder(clusterFolder);
-  await awaitOlderSessions(volume, watches, format);
+  await awaitOlderSessions(volume, watches, isOlder);
 
   const file = new JsonFile(disk, entryPath(clusterFolder, "cluster.json"), (json) => json);
   const { value } = await file.read();
@@ -69,37 +66,28 @@ export async function raiseFormat(volume: Volume, format: number): Promise<void>
 }
 
 /**
- * Raises the format in the background, once the last process of the previous release has gone. Every broker tries, and so
- * also learns that another has succeeded. @throws {DiskError}
+ * Keeps a broker from joining brokers before {@link OLDEST_PEER}, also if they have the same format: calls between brokers
+ * negotiate no version. Waits for the sessions of crashed ones to expire.
+ * @throws {OlderVersionError} @throws {DiskError}
  */
-export async function raiseFormatWhenPossible(volume: Volume, logger: Logger) {
-  const { disk, clock, dataFolder } = volume;
-  let isRaised = await requireKnownFormat(disk, dataFolder) !== PREVIOUS_FORMAT;
-  let attempts = 0;
-  const timer = isRaised ? null : repeat(clock, () => attempts++ === 0 ? 0 : RETRY_MS, async () => {
-    try {
-      await raiseFormat(volume, FORMAT_VERSION);
-    } catch (error) {
-      return error instanceof OlderVersionError ? undefined : ignoreDiskError(error);
-    }
-    isRaised = true;
-    timer!.cancel();
-    logger.info("the data format is upgraded", { formatVersion: FORMAT_VERSION });
-  });
-  return { isRaised: () => isRaised, stop: () => timer?.cancel() };
+export async function refuseOlderReleases(volume: Volume, brokers: LeaseWatch<LeaseRecord>): Promise<void> {
+  const isOlder = ({ version = FIRST_OF_FORMAT_4 }: LeaseRecord) =>
+    version.localeCompare(OLDEST_PEER, "en", { numeric: true }) < 0;
+  await brokers.observe();
+  if (brokers.observations().some(({ record }) => isOlder(record))) await awaitOlderSessions(volume, [brokers], isOlder);
 }
 
-/** Waits until the sessions of all processes that cannot read `format` have ended. @throws {OlderVersionError} */
+/** Waits until the sessions of all older processes have ended. @throws {OlderVersionError} */
 async function awaitOlderSessions(
   { clock, dataFolder }: Volume,
   watches: readonly LeaseWatch<LeaseRecord>[],
-  format: number,
+  isOlder: (record: LeaseRecord) => boolean,
 ): Promise<void> {
   const firstRenewals = new Map<string, number>();
   while (true) {
     for (const watch of watches) await watch.observe();
     const leases = watches.flatMap((watch) => watch.observations());
-    const older = leases.filter(({ alive, record }) => alive && formatOf(record) < format);
+    const older = leases.filter(({ alive, record }) => alive && isOlder(record));
     if (older.length === 0 && watches.every(({ isComplete }) => isComplete)) return;
     for (const { record } of older) {
       const first = firstRenewals.get(record.incarnation) ?? record.renewals;

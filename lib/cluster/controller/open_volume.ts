@@ -6,7 +6,7 @@ import { dataFoldersOf, isCordoned } from "../../config/data_folder_settings.ts"
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import { clusterFolderOf } from "../../volume/layout.ts";
-import { FORMAT_VERSION, PREVIOUS_FORMAT, requireKnownFormat } from "../../volume/state/format_version.ts";
+import { FORMAT_VERSION, requireKnownFormat } from "../../volume/state/format_version.ts";
 import { clusterIdOf } from "../membership/cluster_id.ts";
 import { brokersFolder } from "../membership/membership.ts";
 import { DataFolders } from "../topics/data_folders.ts";
@@ -36,17 +36,14 @@ export async function openVolume(
   const [dataFolder] = paths;
   const clusterFolder = clusterFolderOf(dataFolder);
   await requireCluster(options);
-  const format = await requireKnownFormat(disk, dataFolder);
+  await requireKnownFormat(disk, dataFolder);
   await refuseKafkaFolders(options);
   await DataFolders.assertOrder(disk, paths);
   await makeDurableFolder(disk, brokersFolder(dataFolder));
   await disk.syncFolder(dataFolder);
   disk.neverRecreate(clusterFolder);
   await requireSharedFolder(options);
-  // The previous release may still be running. The brokers raise its format once it has gone.
-  if (format !== PREVIOUS_FORMAT) {
-    await raiseFormat({ disk, clock, dataFolder, durationMs: config.get("broker.session.timeout.ms") }, FORMAT_VERSION);
-  }
+  await raiseFormat({ disk, clock, dataFolder, durationMs: config.get("broker.session.timeout.ms") }, FORMAT_VERSION);
   const wanted = config.get("cluster.id");
   const clusterId = await clusterIdOf({ disk, random, logger, clusterFolder }, wanted);
   if (wanted !== null && wanted !== clusterId) {

@@ -45,6 +45,8 @@ const leaseSchema = z.looseObject({
   released: z.boolean(),
   /** The highest data format that the holder can read; 1 if absent. */
   formatVersion: z.int().optional(),
+  /** The release of kaas that a broker runs; absent up to 0.8.0. */
+  version: z.string().optional(),
   /** Identifies the holder's process, for operators and for {@link LeaseOptions.holderIsGone}. */
   process: z.looseObject({
     host: z.string(),

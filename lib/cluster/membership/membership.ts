@@ -7,6 +7,7 @@
  */
 import { type Clock, finishesWithin, sleep } from "../../base/clock.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
+import { version } from "../../base/version.ts";
 import { walOwnerEpoch } from "../../storage/wal/wal_folder.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";
@@ -67,6 +68,8 @@ export interface MembershipOptions {
   readonly durationMs: number;
   /** The highest data format that this broker can read. Only simulations of an upgrade set it. */
   readonly formatVersion?: number;
+  /** The same for its release. */
+  readonly version?: string;
   noRoom?(): string | null;
   newIncarnation(): string;
 }
@@ -248,6 +251,7 @@ export class Membership implements Session {
       rack: this.options.rack,
       listeners: this.options.listeners,
       formatVersion: this.options.formatVersion ?? FORMAT_VERSION,
+      version: this.options.version ?? version,
       workers: this.options.workers,
       health: this.options.health ?? null,
       security: this.options.security,

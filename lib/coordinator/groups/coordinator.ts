@@ -95,8 +95,6 @@ export interface CoordinatorOptions {
   readonly random: Random;
   readonly topics: TopicView;
   readonly memory?: MemoryPool | undefined;
-  /** Returns whether every process on the volume can read the current data format. */
-  hasCurrentFormat(): boolean;
   /** Returns the settings in effect: for one group if it is named, otherwise the broker's. */
   settings(groupId?: string): GroupSettings;
   /** Called when the state cannot be loaded or has an invalid entry. */
@@ -136,7 +134,6 @@ export class GroupCoordinator {
       random,
       topics,
       memory: options.memory,
-      hasCurrentFormat: () => options.hasCurrentFormat(),
       sessionTimeoutMs: ({ groupId, type }) => options.settings(groupId)[type].sessionTimeoutMs,
       onProblem: (problem, error) => options.onProblem(problem, error),
       afterCommand: (entry, nowMs, wallMs) => this.#downgradeIfDue(entry, nowMs, wallMs),

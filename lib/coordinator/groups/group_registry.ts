@@ -52,8 +52,6 @@ export interface GroupRegistryOptions {
   readonly random: Random;
   readonly topics: TopicView;
   readonly memory?: MemoryPool | undefined;
-  /** Returns whether every process on the volume can read the current data format. */
-  hasCurrentFormat(): boolean;
   /** Returns the session timeout of a group's members, in ms. */
   sessionTimeoutMs(group: ManagedGroup): number;
   /** Called after each command, with the group it was for. */
@@ -296,8 +294,7 @@ export class GroupRegistry {
       saveSuccessor: (formerId, member) => {
         const { group } = entry;
         if (group.type !== "classic") return;
-        // An older broker would skip the successor, and fence it.
-        if (group.members.size <= MAX_REWRITTEN_MEMBERS || !this.#options.hasCurrentFormat()) return effects.save();
+        if (group.members.size <= MAX_REWRITTEN_MEMBERS) return effects.save();
         const storedId = group.predecessors.get(formerId) ?? formerId;
         group.predecessors.delete(formerId);
         group.predecessors.set(member.memberId, storedId);

@@ -12,8 +12,6 @@ import { clusterFolderOf, clusterPath } from "../layout.ts";
 
 /** The format that this version writes. It reads all earlier ones; docs/reference/versions.md lists them. */
 export const FORMAT_VERSION = 4;
-/** This version also writes the format of the previous release, for as long as a process of that release runs. */
-export const PREVIOUS_FORMAT = 3;
 
 /** Requires only `formatVersion`, because a later format may change everything else in `cluster.json`. */
 const versioned = z.object({ formatVersion: z.json() });

@@ -2,18 +2,18 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { FORMAT_VERSION, PREVIOUS_FORMAT } from "../../../lib/volume/state/format_version.ts";
+import { FORMAT_VERSION } from "../../../lib/volume/state/format_version.ts";
 import { Cluster, longSessions } from "../../support/brokers/cluster_load.ts";
 import { KeyedLoad } from "../../support/brokers/keyed_load.ts";
 import { adminText } from "../../support/processes/admin.ts";
-import { type BrokerProcess, startBroker, until } from "../../support/processes/broker_process.ts";
+import { type BrokerProcess, startBroker } from "../../support/processes/broker_process.ts";
 import { isAvailable, succeeds } from "../../support/processes/programs.ts";
 import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
-const PREVIOUS_RELEASE = "3ea371cd";
+const PREVIOUS_RELEASE = "a485db8a";
 const OLDER_RELEASES = [
-  ["0.2.0", "7fda2066", /runs an earlier version of kaas; stop all brokers/],
-  ["0.6.0", "087566de", /runs kaas 0\.6\.0, but .* stop all brokers/],
+  ["0.2.0", "7fda2066"],
+  ["0.7.0", "3ea371cd"],
 ] as const;
 /** Enough partitions for each of three brokers to use its WAL. */
 const PARTITIONS = 60;
@@ -32,7 +32,7 @@ function unpack(commit: string, folder: string): string[] {
   return [Deno.execPath(), "run", "-A", `${folder}/main.ts`];
 }
 
-for (const [release, commit, reason] of OLDER_RELEASES) {
+for (const [release, commit] of OLDER_RELEASES) {
   Deno.test(`A broker refuses to join one of ${release}, and says why`, { ignore: lacks(commit) }, async () => {
     await using cleanup = new AsyncDisposableStack();
     const folder = cleanup.use(temporaryFolder()).path;
@@ -44,11 +44,11 @@ for (const [release, commit, reason] of OLDER_RELEASES) {
       );
     const old = await start(0, [...unpack(commit, folder), "broker"]);
     const format = formatOf(dataFolder);
-    await assert.rejects(start(1), reason);
+    await assert.rejects(start(1), /runs an earlier version of kaas; stop all brokers/);
     assert.equal(formatOf(dataFolder), format);
     await old.terminate();
     await start(1);
-    await until(() => formatOf(dataFolder) === FORMAT_VERSION, "the format to be raised");
+    assert.equal(formatOf(dataFolder), FORMAT_VERSION);
   });
 }
 
@@ -92,14 +92,10 @@ Deno.test(
     await load.progress();
     await brokers[0].restart();
     await settle();
-    assert.equal(formatOf(`${folder}/data`), PREVIOUS_FORMAT);
     await brokers[2].kill();
     await load.progress();
     await start(2);
     await settle();
-    const isUpgraded = () => brokers.every((broker) => /the data format is upgraded/.test(broker.logs()));
-    await until(isUpgraded, "the format to be raised", 60_000);
-    await assert.rejects(start(3, oldBroker), /unknown data format/);
     await brokers[1].kill();
     await load.progress();
     await load.verify();

@@ -81,7 +81,6 @@ export async function openStorage(options: BrokerStorageOptions) {
     batchThread: new BatchThread({ module: null, clock }),
     yielder: new Yielder(),
     remote: connectObjectStores(platform, config, null).reader,
-    hasCurrentFormat: () => true,
   };
   const storage = await createStorage(platform, dependencies);
   return {

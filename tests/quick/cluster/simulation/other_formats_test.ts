@@ -2,8 +2,11 @@
 
 import assert from "node:assert/strict";
 import { silentLogger } from "../../../../lib/base/observability/logger.ts";
+import { refuseOlderReleases } from "../../../../lib/cluster/controller/format_upgrade.ts";
+import { parseLease } from "../../../../lib/cluster/lease/lease.ts";
+import { LeaseWatch } from "../../../../lib/cluster/lease/lease_watch.ts";
 import { brokerName } from "../../../../lib/cluster/membership/broker_record.ts";
-import { Membership } from "../../../../lib/cluster/membership/membership.ts";
+import { brokersFolder, Membership } from "../../../../lib/cluster/membership/membership.ts";
 import { createMarker } from "../../../../lib/volume/disk/marker_file.ts";
 import { announcementPath, FORMAT_VERSION } from "../../../../lib/volume/state/format_version.ts";
 import { ClusterWorld } from "./cluster_world.ts";
@@ -37,9 +40,8 @@ Deno.test("A broker that resumes after an upgrade to an unknown data format does
   assert.deepEqual(await assignment(), before);
 });
 
-Deno.test("The controller treats a broker with an older data format as dead, despite a valid session", async () => {
-  const world = await startedWorld([0]);
-  const joining = Membership.join({
+function joinAsOld(world: ClusterWorld, versions: { formatVersion?: number; version?: string }) {
+  return Membership.join({
     disk: world.disk,
     clock: world.clock,
     logger: silentLogger,
@@ -51,12 +53,33 @@ Deno.test("The controller treats a broker with an older data format as dead, des
     rack: null,
     listeners: [{ name: "PLAINTEXT", host: "old", port: 9092 }],
     durationMs: SESSION_MS,
-    formatVersion: 1,
     newIncarnation: () => "old",
+    ...versions,
   });
+}
+
+Deno.test("The controller treats a broker with an older data format as dead, despite a valid session", async () => {
+  const world = await startedWorld([0]);
+  const joining = joinAsOld(world, { formatVersion: 1 });
   const [old] = await Promise.all([joining, world.pass(SESSION_MS)]);
   await world.pass(10 * SESSION_MS);
   assert.ok(old.isValid());
   const { brokers } = world.processes.get(0)!.node!.assignment.latest!;
   assert.deepEqual(brokers.filter(({ health }) => health !== "dead").map(({ id }) => id), [brokerName(0)]);
+});
+
+Deno.test("A broker refuses to join an older release that has the same format, until that has left", async () => {
+  const world = await startedWorld([]);
+  const [old] = await Promise.all([joinAsOld(world, { version: "0.7.12" }), world.pass(SESSION_MS)]);
+  const volume = { disk: world.disk, clock: world.clock, dataFolder: "/data", durationMs: SESSION_MS };
+  const attempt = async () => {
+    const brokers = new LeaseWatch({ ...volume, folder: brokersFolder("/data"), parse: parseLease });
+    const refusal = refuseOlderReleases(volume, brokers).then(() => "joined", String);
+    await world.pass(2 * SESSION_MS);
+    return await refusal;
+  };
+  assert.match(await attempt(), /on old runs an earlier version of kaas/);
+  await Promise.all([old.leave(), world.pass(SESSION_MS)]);
+  await Promise.all([joinAsOld(world, { version: "0.10.0" }), world.pass(SESSION_MS)]);
+  assert.equal(await attempt(), "joined");
 });

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
-import { classicGroupType, successorType } from "../../../../lib/coordinator/groups/entry_types.ts";
+import { successorType } from "../../../../lib/coordinator/groups/entry_types.ts";
 import { successorEntry } from "../../../../lib/coordinator/groups/group_store.ts";
 import type { JournalEntry } from "../../../../lib/storage/journal/journal.ts";
 import {
@@ -81,11 +81,3 @@ Deno.test("Saving the whole group removes the successors, and one that a crash l
     assert.deepEqual(successorsIn(world), []);
   }));
 
-Deno.test("While a broker of the previous release runs, a restarted static member is saved where that broker reads it", () =>
-  withGroups(async (world) => {
-    world.hasCurrentFormat = false;
-    const { id } = await restart(world, (await staticGroup(world, 40))[7]);
-    const [group] = [...world.groups.journal!.entries()].flatMap((entry) => classicGroupType.decode(entry) ?? []);
-    assert.ok(group.value.members.some(({ memberId }) => memberId === id));
-    assert.deepEqual(successorsIn(world), []);
-  }));

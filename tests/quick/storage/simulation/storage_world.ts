@@ -370,7 +370,6 @@ export class World {
         minSetBytes: fileBytes,
         maxSetBytes: fileBytes,
       },
-      mayOverwrite: () => true,
     });
     return wal;
   }

@@ -125,22 +125,6 @@ Deno.test("Few commits make a new file grow", async () => {
   await world.survivesCrash();
 });
 
-Deno.test("In format 3, a file has nothing but its entries, and is never reused", async () => {
-  const { world, leader } = await WalWorld.create({ setBytes: SET_BYTES });
-  leader.mayOverwrite = false;
-  await writeUntilSet(world, leader, 4);
-  for (const file of (await readWalFolder(world.disk, WAL)).found) {
-    let entriesBytes = 0;
-    await scanWalFile(world.disk, { folder: WAL, file }, ({ length }) => entriesBytes += ENTRY_HEADER_BYTES + length);
-    assert.equal(nodeAt(world, `${WAL}/${walFileName(file)}`).size, entriesBytes);
-  }
-  const former = (await world.walFiles()).map(({ path }) => nodeAt(world, path).identity);
-  leader.mayOverwrite = true;
-  await writeUntilSet(world, leader, 6);
-  for (const { path } of await world.walFiles()) assert.ok(!former.includes(nodeAt(world, path).identity));
-  await world.survivesCrash();
-});
-
 Deno.test("Old records leave the reused files, even if later sets are shorter", async () => {
   const { world, leader } = await reusing();
   const old = world.acknowledged.flatMap((values) => [...values.values()]);

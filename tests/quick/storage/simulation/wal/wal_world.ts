@@ -141,7 +141,6 @@ export class WalNode {
   readonly wal: WriteAheadLog;
   hasSession = true;
   roomBytes = Infinity;
-  mayOverwrite = true;
   /** Whether each write fills its producer's window. Initially true in the worlds of odd seeds. */
   expedites: boolean;
   readonly #logger = { ...silentLogger, error: (message: string) => void this.world.errors.push(message) };
@@ -167,7 +166,6 @@ export class WalNode {
       handles: this.resources.handles,
       counters: this.counters,
       limits: { ...WAL_LIMITS, visitsPerSecond, blockBytes, minSetBytes: setBytes, maxSetBytes: setBytes },
-      mayOverwrite: () => this.mayOverwrite,
       roomBytes: () => this.roomBytes,
     });
   }
