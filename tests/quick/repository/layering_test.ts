@@ -74,14 +74,11 @@ const packages: Record<string, readonly string[]> = {
   "@bufbuild/protobuf": ["lib/registry/formats/protobuf"],
   "@bufbuild/protobuf/reflect": ["lib/registry/formats/protobuf"],
   "@bufbuild/protobuf/txtpb": ["lib/registry/formats/protobuf"],
-  "@bufbuild/protobuf/wire": ["lib/registry/formats/protobuf"],
+  "@bufbuild/protobuf/wire": ["lib/base/observability", "lib/registry/formats/protobuf"],
   "@bufbuild/protobuf/wkt": ["lib/registry/formats/protobuf"],
   "@cfworker/json-schema": ["lib/registry/formats/json"],
-  "ajv": ["lib/registry/formats/json"],
-  "ajv/dist/2019.js": ["lib/registry/formats/json"],
-  "ajv/dist/2020.js": ["lib/registry/formats/json"],
-  "ajv/dist/refs/json-schema-draft-06.json": ["lib/registry/formats/json"],
-  "ajv-draft-04": ["lib/registry/formats/json"],
+  "ajv/*.json": ["lib/registry/formats/json"],
+  "ajv-draft-04/*.json": ["lib/registry/formats/json"],
   "@exodus/bytes/encoding-lite.js": ["lib/base"],
   "csv-parse/sync": ["cli/admin"],
   "diff": ["lib/admin/schemas"],
@@ -92,7 +89,6 @@ const packages: Record<string, readonly string[]> = {
   "preact": [pages],
   "preact/hooks": [pages],
   "preact/package.json": ["lib/admin/console"],
-  "protobufjs": ["lib/base/observability"],
   "re2js": ["lib/coordinator/groups/regex"],
   "snappyjs": ["lib/protocol/records"],
   "sucrase": ["lib/admin/console"],
@@ -229,7 +225,8 @@ Deno.test("Packages are imported only in their allowed folders, and each package
   const wrong: string[] = [];
   for (const path of code) {
     for (const { target, isFile } of importsOf(path, readSource(path))) {
-      if (!isFile && !packages[target]?.some((folder) => path.startsWith(`${folder}/`))) {
+      const importers = packages[target] ?? packages[target.replace(/\/.*\.json$/, "/*.json")];
+      if (!isFile && !importers?.some((folder) => path.startsWith(`${folder}/`))) {
         wrong.push(`${path} imports ${target}`);
       }
     }

@@ -1,15 +1,15 @@
 /** An OTLP receiver. It reads fields by their numbers in the specification, without the exporter's schema. */
 
-import protobuf from "protobufjs";
+import { BinaryReader, WireType } from "@bufbuild/protobuf/wire";
 
 /** Returns the contents of the fields at this path of field numbers. */
 export function fieldsAt(message: Uint8Array, ...[first, ...rest]: number[]): Uint8Array[] {
   if (first === undefined) return [message];
   const found: Uint8Array[] = [];
-  for (const reader = new protobuf.Reader(message); reader.pos < reader.len;) {
-    const tag = reader.uint32();
-    const content = (tag & 7) === 2 ? reader.bytes() : message.subarray(reader.pos, reader.skipType(tag & 7).pos);
-    if (tag >> 3 === first) found.push(...fieldsAt(content, ...rest));
+  for (const reader = new BinaryReader(message); reader.pos < reader.len;) {
+    const [field, type] = reader.tag();
+    const content = type === WireType.LengthDelimited ? reader.bytes() : reader.skip(type);
+    if (field === first) found.push(...fieldsAt(content, ...rest));
   }
   return found;
 }
