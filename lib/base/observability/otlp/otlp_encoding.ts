@@ -24,7 +24,7 @@ const ATTRIBUTE = { key: 1, value: 2 };
 const VALUE = { text: 1, integer: 3 };
 const SCOPED = { scope: 1, items: 2 };
 const SCOPE = { name: 1 };
-const METRIC = { name: 1, help: 2, gauge: 5, counter: 7, histogram: 9 };
+const METRIC = { name: 1, help: 2, gauge: 5, untyped: 5, counter: 7, histogram: 9 };
 const DATA = { points: 1, temporality: 2, isMonotonic: 3 };
 const POINT = { start: 2, time: 3 };
 const NUMBER_POINT = { value: 4, labels: 7 };
@@ -92,7 +92,7 @@ export function encodeMetric(resource: Attributes, metric: Metric, startMs: numb
         const labels = metric.labels[at].pairs;
         out.message(DATA.points, () => writePoint(out.time(POINT.start, startMs).time(POINT.time, nowMs), value, labels));
       });
-      if (type !== "gauge") out.tag(DATA.temporality, Varint).int32(CUMULATIVE);
+      if (type === "counter" || type === "histogram") out.tag(DATA.temporality, Varint).int32(CUMULATIVE);
       if (type === "counter") out.tag(DATA.isMonotonic, Varint).bool(true);
     }));
 }
