@@ -74,7 +74,9 @@ export async function refuseOlderReleases(volume: Volume, brokers: LeaseWatch<Le
   const isOlder = ({ version = FIRST_OF_FORMAT_4 }: LeaseRecord) =>
     version.localeCompare(OLDEST_PEER, "en", { numeric: true }) < 0;
   await brokers.observe();
-  if (brokers.observations().some(({ record }) => isOlder(record))) await awaitOlderSessions(volume, [brokers], isOlder);
+  if (brokers.observations().some(({ record }) => isOlder(record))) {
+    await awaitOlderSessions(volume, [brokers], isOlder);
+  }
 }
 
 /** Waits until the sessions of all older processes have ended. @throws {OlderVersionError} */

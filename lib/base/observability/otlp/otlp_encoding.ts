@@ -61,7 +61,9 @@ class Writer extends BinaryWriter {
   attributes(field: number, attributes: Attributes): this {
     for (const [key, value] of Object.entries(attributes)) {
       const writeValue = () =>
-        typeof value === "string" ? this.text(VALUE.text, value) : this.tag(VALUE.integer, Varint).int64(Math.trunc(value));
+        typeof value === "string"
+          ? this.text(VALUE.text, value)
+          : this.tag(VALUE.integer, Varint).int64(Math.trunc(value));
       this.message(field, () => this.text(ATTRIBUTE.key, key).message(ATTRIBUTE.value, writeValue));
     }
     return this;
@@ -85,16 +87,23 @@ interface Origin {
 export function encodeMetric(resource: Attributes, metric: Metric, startMs: number, nowMs: number): Uint8Array {
   if (metric.values.every((value) => value === null)) return new Uint8Array(0);
   const { name, help, type } = metric;
-  return requestOf(resource, [metric], (out) =>
-    out.text(METRIC.name, name).text(METRIC.help, help).message(METRIC[type], () => {
-      metric.values.forEach((value, at) => {
-        if (value === null) return;
-        const labels = metric.labels[at].pairs;
-        out.message(DATA.points, () => writePoint(out.time(POINT.start, startMs).time(POINT.time, nowMs), value, labels));
-      });
-      if (type === "counter" || type === "histogram") out.tag(DATA.temporality, Varint).int32(CUMULATIVE);
-      if (type === "counter") out.tag(DATA.isMonotonic, Varint).bool(true);
-    }));
+  return requestOf(
+    resource,
+    [metric],
+    (out) =>
+      out.text(METRIC.name, name).text(METRIC.help, help).message(METRIC[type], () => {
+        metric.values.forEach((value, at) => {
+          if (value === null) return;
+          const labels = metric.labels[at].pairs;
+          out.message(
+            DATA.points,
+            () => writePoint(out.time(POINT.start, startMs).time(POINT.time, nowMs), value, labels),
+          );
+        });
+        if (type === "counter" || type === "histogram") out.tag(DATA.temporality, Varint).int32(CUMULATIVE);
+        if (type === "counter") out.tag(DATA.isMonotonic, Varint).bool(true);
+      }),
+  );
 }
 
 function writePoint(out: Writer, value: NonNullable<Metric["values"][number]>, labels: Attributes): Writer {
@@ -156,7 +165,10 @@ export function withAttributes(metricsData: Uint8Array, attributes: Attributes):
   for (const same of byResource.values()) {
     const own = same[0].attributes.filter(({ key }) => !isReserved(key)).map(({ content }) => content);
     out.message(REQUEST.origins, () => {
-      out.message(ORIGIN.resource, () => out.copies(RESOURCE.attributes, own).attributes(RESOURCE.attributes, attributes));
+      out.message(
+        ORIGIN.resource,
+        () => out.copies(RESOURCE.attributes, own).attributes(RESOURCE.attributes, attributes),
+      );
       out.copies(ORIGIN.scopes, same.flatMap(({ scopes }) => scopes)).copies(ORIGIN.schemaUrl, same[0].schemaUrls);
     });
   }

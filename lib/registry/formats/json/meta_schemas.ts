@@ -22,7 +22,16 @@ import draft07 from "ajv/dist/refs/json-schema-draft-07.json" with { type: "json
 const WITH_DOLLAR_ID = [
   [draft06, draft07],
   [draft2019, applicator2019, content2019, core2019, format2019, metaData2019, validation2019],
-  [draft2020, applicator2020, content2020, core2020, formatAnnotation2020, metaData2020, unevaluated2020, validation2020],
+  [
+    draft2020,
+    applicator2020,
+    content2020,
+    core2020,
+    formatAnnotation2020,
+    metaData2020,
+    unevaluated2020,
+    validation2020,
+  ],
 ].flat();
 
 const byPath = new Map<string, unknown>(WITH_DOLLAR_ID.map((json) => [new URL(json.$id).pathname, json]))

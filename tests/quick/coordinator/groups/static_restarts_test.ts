@@ -80,4 +80,3 @@ Deno.test("Saving the whole group removes the successors, and one that a crash l
     assert.equal(world.beat("g", earlier), ErrorCode.FENCED_INSTANCE_ID);
     assert.deepEqual(successorsIn(world), []);
   }));
-

@@ -6,7 +6,7 @@ import { readInt32, writeInt32 } from "../../../../../lib/protocol/records/batch
 import { LossError } from "../../../../../lib/storage/repair/loss_report.ts";
 import { LANES } from "../../../../../lib/storage/wal/commit_table.ts";
 import { ENTRY_HEADER_BYTES, saltOf } from "../../../../../lib/storage/wal/wal_entry.ts";
-import { readWalFolder, scanWalFile, walFileName, walFolderOf } from "../../../../../lib/storage/wal/wal_files.ts";
+import { readWalFolder, scanWalFile, walFolderOf } from "../../../../../lib/storage/wal/wal_files.ts";
 import type { Disk, FileHandle } from "../../../../../lib/volume/disk/disk.ts";
 import { forEachSeed } from "../../../../support/seeds.ts";
 import { type FileNode, SECTOR_BYTES } from "../../../../support/simulation/simulated_volume.ts";
