@@ -5,7 +5,7 @@
 
 import { type Clock, expiryMs } from "../base/clock.ts";
 import type { ReadOnlyDisk } from "../volume/disk/disk.ts";
-import type { LogConfig } from "./log/log_config.ts";
+import { isSameConfig, type LogConfig } from "./log/log_config.ts";
 import { compactionDueMs, retentionDueMs, surplusDueMs, tieringDueMs } from "./unopened_log.ts";
 
 /** A due time is recomputed after this long: it may rest on cached attributes, or someone may have restored files. */
@@ -46,8 +46,7 @@ export class DueTimes {
     const { disk, clock } = this;
     const nowMs = clock.monotonicMs();
     let known = this.#known[task].get(partition) ?? { config, dueMs: Infinity, readMs: -Infinity };
-    const isChanged = (Object.keys(config) as (keyof LogConfig)[]).some((key) => config[key] !== known.config[key]);
-    if (isChanged || nowMs - known.readMs > VALID_MS) {
+    if (!isSameConfig(config, known.config) || nowMs - known.readMs > VALID_MS) {
       const dueMs = await READERS[task](disk, await partition.located(), config, clock.wallMs());
       known = { config, dueMs, readMs: nowMs };
     }

@@ -1,6 +1,5 @@
 /** Connects a broker's partitions to their memory and write-ahead logs, and to its session, its topics and its data folders. */
 
-import { isDeepStrictEqual } from "node:util";
 import type { Yielder } from "../../base/async/yielding.ts";
 import type { Clock } from "../../base/clock.ts";
 import { errorText } from "../../base/observability/logger.ts";
@@ -17,7 +16,7 @@ import { bufferSizes } from "../../config/memory_plan.ts";
 import type { TopicSettingValues } from "../../config/topic_settings.ts";
 import { CheckpointScheduler, SCAN_BUDGET_BYTES } from "../../storage/checkpoint_scheduler.ts";
 import type { CommitBarrier } from "../../storage/commit_barrier.ts";
-import { defaultLogConfig, type LogConfig, logConfigOf } from "../../storage/log/log_config.ts";
+import { defaultLogConfig, isSameConfig, type LogConfig, logConfigOf } from "../../storage/log/log_config.ts";
 import { FolderResources, type ResourceLimits } from "../../storage/log/resources.ts";
 import type { RemoteReader } from "../../storage/remote/remote_reader.ts";
 import { WAL_LIMITS } from "../../storage/wal/write_ahead_log.ts";
@@ -120,8 +119,10 @@ export function logConfigLookup(topics: Topics, config: BrokerConfig): (topic: s
     const settings = topics.get(name)?.settings;
     if (settings === undefined) return defaultLogConfig;
     const current = logConfigOf(settings, config);
-    if (!isDeepStrictEqual(shared.get(settings), current)) shared.set(settings, current);
-    return shared.get(settings)!;
+    const known = shared.get(settings);
+    if (known !== undefined && isSameConfig(known, current)) return known;
+    shared.set(settings, current);
+    return current;
   };
 }
 

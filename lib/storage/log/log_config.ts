@@ -97,6 +97,10 @@ const defaultBroker = BrokerConfig.of();
 /** The configuration of a log when nothing is set. */
 export const defaultLogConfig: LogConfig = logConfigOf(effectiveSettings(new Map(), defaultBroker), defaultBroker);
 
+export function isSameConfig(a: LogConfig, b: LogConfig): boolean {
+  return (Object.keys(a) as (keyof LogConfig)[]).every((key) => a[key] === b[key]);
+}
+
 /** Whether tiered segments stay in the object store. */
 export function isTiered({ tiering }: LogConfig): boolean {
   return tiering === "on" || tiering === "paused";
