@@ -10,7 +10,7 @@ import { JsonFile } from "../disk/json_file.ts";
 import { listIfExists } from "../disk/list_if_exists.ts";
 import { clusterFolderOf, clusterPath } from "../layout.ts";
 
-/** The format that this version writes. It reads all earlier ones; docs/reference/versions.md lists them. */
+/** The format that this version writes. It reads all earlier ones; docs/guides/upgrade.md lists them. */
 export const FORMAT_VERSION = 4;
 /** This version also writes the format of the previous release, for as long as a process of that release runs. */
 export const PREVIOUS_FORMAT = 3;
