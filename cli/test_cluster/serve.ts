@@ -1,6 +1,6 @@
 /**
  * Implements `kaas test-broker`. Calls come on stdin and are answered on stdout, one after the other, so only the parent
- * can control the brokers. `docs/reference/testing.md` describes them.
+ * can control the brokers. `docs/guides/test-with-kaas.md` describes them.
  */
 
 import { createInterface } from "node:readline";
