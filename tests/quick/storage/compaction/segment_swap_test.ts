@@ -115,7 +115,7 @@ storageTest("Compaction keeps a committed value if a later abort is missing from
   assert.deepEqual(await offsetsOf(log), [0, 1, 2]);
   await log.relinquish();
 
-  // The remedy in docs/reference/troubleshooting.md.
+  // The remedy in docs/guides/find-out-what-is-wrong.md.
   Deno.removeSync(bench.path("producer-state.snapshot"));
   const repaired = await bench.takeOver(3, compacting);
   await clean(repaired);
