@@ -297,8 +297,8 @@ lossTest("The guide's commands copy records that turn up late into a new topic",
   await broker.accept(/gives up offsets 2 to 3,/);
   await broker.serves("abef");
 
-  const guide = readFileSync("docs/reference/volumes.md", "utf8");
-  const [, commands] = /### Records that turn up later\n.*?```sh\n(.*?)```/s.exec(guide)!;
+  const guide = readFileSync("docs/guides/recover-lost-records.md", "utf8");
+  const [, commands] = /## Records that turn up later\n.*?```sh\n(.*?)```/s.exec(guide)!;
   putBack(copy, `${dirname(copy)}/found.log`);
   const kaas = [Deno.execPath(), ...denoArguments()].map((word) => `'${word}'`).join(" ");
   execFileSync("bash", ["-eo", "pipefail", "-c", `kaas() { ${kaas} "$@"; }\n${commands}`], {
