@@ -10,7 +10,7 @@ import { JsonFile } from "../disk/json_file.ts";
 import { listIfExists } from "../disk/list_if_exists.ts";
 import { clusterFolderOf, clusterPath } from "../layout.ts";
 
-/** The format that this version writes. It reads all earlier ones; docs/reference/versions.md lists them. */
+/** The format that this version writes. It reads all earlier ones; docs/guides/upgrade.md lists them. */
 export const FORMAT_VERSION = 4;
 
 /** Requires only `formatVersion`, because a later format may change everything else in `cluster.json`. */
