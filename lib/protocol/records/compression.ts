@@ -59,7 +59,7 @@ export function compress(kind: Compression, bytes: Uint8Array, options: Compress
     case Compression.lz4:
       return lz4Compress(bytes, options.lz4BrokenHeaderChecksum ?? false, options.scratch);
     case Compression.zstd:
-      return plain(zstdCompressSync(bytes, zstdOptions(options.level)));
+      return plain(zstdCompressSync(bytes, zstdOptions(bytes.length, options.level)));
     default:
       return unreachable(kind);
   }
@@ -95,8 +95,25 @@ export function decompress(
   }
 }
 
-function zstdOptions(level: number | undefined): { params?: Record<number, number> } {
-  return level === undefined ? {} : { params: { [constants.ZSTD_c_compressionLevel]: level } };
+/** The window of zstd's default level, 2 MiB. It bounds the encoder's tables at every level, to about 32 MiB. */
+const ZSTD_WINDOW_LOG = 21;
+const DEFAULT_ZSTD_LEVEL = 3;
+
+interface ZstdOptions {
+  readonly pledgedSrcSize: number;
+  readonly params: Record<number, number>;
+}
+
+function zstdOptions(inputBytes: number, level: number = DEFAULT_ZSTD_LEVEL): ZstdOptions {
+  return {
+    // The runtime streams its input. Unless zstd is told the size, it builds its largest tables for every batch.
+    pledgedSrcSize: inputBytes,
+    params: {
+      // The runtime takes −1 for a parameter that is not set.
+      [constants.ZSTD_c_compressionLevel]: level === -1 ? -2 : level,
+      [constants.ZSTD_c_windowLog]: ZSTD_WINDOW_LOG,
+    },
+  };
 }
 
 /** Bytes by which the runtime's decoders grow their output. */

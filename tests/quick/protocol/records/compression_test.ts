@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { zstdCompressSync } from "node:zlib";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { Compression, compressionOf } from "../../../../lib/protocol/records/batch.ts";
+import { zstdFrames } from "../../../../lib/protocol/records/codecs/zstd_frames.ts";
 import {
   compress,
   compressionName,
@@ -146,4 +147,20 @@ Deno.test("Every codec decompresses into a ScratchBuffer, also output larger tha
       assert.ok((decompress(codec, packed, size - 1, { scratch }) as RecordsFault).isTooLarge);
     }
   }
+});
+
+Deno.test("zstd: the encoder knows the size of its input, and keeps a window of at most 2 MiB at any level", () => {
+  const small = compress(Compression.zstd, new Uint8Array(10), { level: 22 });
+  assert.deepEqual(zstdFrames(small), [{ bytes: small, contentBytes: 10 }]);
+  const bytes = new Uint8Array(3 << 20);
+  const large = compress(Compression.zstd, bytes, { level: 22 });
+  // RFC 8878, section 3.1.1.1: without the flag for a single segment, the descriptor is followed by the window.
+  assert.deepEqual([large[4] & 0x20, 10 + (large[5] >>> 3)], [0, 21]);
+  assert.equal((decompress(Compression.zstd, large, limit) as Uint8Array).length, bytes.length);
+});
+
+Deno.test("zstd: level -1 is a fast level, and not the default", () => {
+  const bytes = new TextEncoder().encode(Array.from({ length: 5000 }, (_, at) => at * at).join());
+  const sizeAt = (level: number) => compress(Compression.zstd, bytes, { level }).length;
+  assert.ok(sizeAt(-1) > sizeAt(3));
 });
