@@ -3,8 +3,8 @@
  *
  * - *Alive*: false once the process can never serve again and should be restarted.
  * - *Ready*: whether clients should be sent to the broker. True once the broker has tried to open every partition
- *   assigned at startup, as long as it has a session. A stalled partition does not affect readiness: other partitions
- *   are served, a restart would not help, and a rollout must not wait for the stall to end.
+ *   assigned at startup, as long as it has a session and can authenticate clients. A stalled partition does not affect
+ *   readiness: other partitions are served, a restart would not help, and a rollout must not wait for the stall to end.
  * - *Healthy*: whether there is no problem at all. A failure calls for an operator, not for a restart.
  */
 
@@ -58,6 +58,8 @@ export interface BrokerHealthState {
   readonly violations: readonly string[];
   /** Full data folders and hung operations. */
   readonly volumeProblems: readonly string[];
+  /** Why listeners cannot authenticate their clients. */
+  readonly loginProblems?: readonly string[] | undefined;
   readonly certificates?: readonly CertificateProblem[];
 }
 
@@ -111,6 +113,7 @@ export function brokerIsReady(state: BrokerHealthState): HealthReport {
       ? "no session: leading no partitions until a new session is written to the volume"
       : null,
     state.isStarted && state.toOpen > 0 ? `${counted(state.toOpen, "partition")} to be opened` : null,
+    ...state.loginProblems ?? [],
     state.isStopping && state.duties === 0 ? HANDED_OVER : null,
   ]);
 }

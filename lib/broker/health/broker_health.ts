@@ -61,6 +61,7 @@ export class BrokerHealth implements HealthSource {
   #node: MonitoredNode | null = null;
   #connections: ReadonlySet<Connection> = new Set();
   #snapshots: WatchedSnapshots | null = null;
+  #logins: { readonly problems: readonly string[] } | null = null;
   #isServing = false;
   #isStopping = false;
   #superseded: string | null = null;
@@ -93,6 +94,10 @@ export class BrokerHealth implements HealthSource {
 
   watchSnapshots(snapshots: WatchedSnapshots): void {
     this.#snapshots = snapshots;
+  }
+
+  watchLogins(logins: { readonly problems: readonly string[] }): void {
+    this.#logins = logins;
   }
 
   /** Records that the broker serves clients. */
@@ -194,6 +199,7 @@ export class BrokerHealth implements HealthSource {
       duties: node?.assignment.dutyCount ?? 0,
       isDraining: node?.membership.report.isDraining === true,
       stalled: this.#stalled(),
+      loginProblems: this.#logins?.problems,
       certificates: node?.certificates?.problems(),
       violations: [
         node?.membership.violation,

@@ -85,6 +85,11 @@ export class Authentication {
     return this.#securities.some(({ hasSasl, clientAuth }) => hasSasl || clientAuth !== "none");
   }
 
+  /** Why listeners cannot authenticate their clients at present. */
+  get problems(): string[] {
+    return [...this.#oauth.values()].flatMap(({ problem }) => problem ?? []);
+  }
+
   /** Reads users, tokens and keys, and starts to follow them. @throws {Error} if the volume cannot be used */
   async start(): Promise<void> {
     const { clock, logger, config, secret, tls } = this.options;

@@ -20,7 +20,7 @@ import { BROKER_SERVER_NAME, type Login, type SaslReply, type TlsHandshake } fro
 import { apiVersionsRequest } from "../../protocol/messages/api_versions.ts";
 import { saslAuthenticateRequest } from "../../protocol/messages/sasl_authenticate.ts";
 import { saslHandshakeRequest } from "../../protocol/messages/sasl_handshake.ts";
-import { claimOf, LoginFailure, type SaslExchange, userOfClaim } from "../sasl/server.ts";
+import { claimOf, LoginFailure, LoginUnavailable, type SaslExchange, userOfClaim } from "../sasl/server.ts";
 import type { LoginAttempt, LoginProof } from "./accounts.ts";
 import { BROKER_MECHANISM } from "./cluster_secret.ts";
 import { FailedLogins, TooManyFailures } from "./failed_logins.ts";
@@ -213,7 +213,8 @@ export class ConnectionLogin implements Login {
     } catch (error) {
       await this.#fail(error instanceof LoginFailure ? error : new LoginFailure(errorText(error)));
       // Clients try again after a disconnect, but take SASL_AUTHENTICATION_FAILED as final.
-      if (attempt.isBare || error instanceof TooManyFailures) this.connection.close("authentication failed");
+      const isTemporary = error instanceof TooManyFailures || error instanceof LoginUnavailable;
+      if (attempt.isBare || isTemporary) this.connection.close("authentication failed");
       return refusal(
         ErrorCode.SASL_AUTHENTICATION_FAILED,
         `Authentication failed: invalid credentials for ${mechanism}`,

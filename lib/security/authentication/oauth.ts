@@ -1,7 +1,8 @@
 /**
  * Validates the OAuth tokens of one listener (KIP-768): JWTs signed with one of the issuer's published keys.
  *
- * The keys are read periodically, and at once for a token with an unknown key, but not for each such token.
+ * The keys are read periodically, and at once for a token with an unknown key, but not for each such token. A token
+ * is refused for good only if the issuer's current keys are known.
  */
 
 import { fileURLToPath } from "node:url";
@@ -18,7 +19,8 @@ import { errorText } from "../../base/observability/logger.ts";
 import { userPrincipal } from "../../base/principal.ts";
 import { decodeText } from "../../base/text_decoding.ts";
 import type { ListenerSecurity } from "../../config/listener_security.ts";
-import { LoginFailure } from "../sasl/server.ts";
+import { MIN_RSA_BITS } from "../../network/key_proof.ts";
+import { LoginFailure, LoginUnavailable } from "../sasl/server.ts";
 import type { TlsEnvironment } from "../tls/listener_tls.ts";
 import type { LoginProof } from "./accounts.ts";
 
@@ -29,11 +31,14 @@ const GRACE_MS = 24 * 3_600_000;
 const MIN_BACKOFF_MS = 100;
 const MECHANISM = "OAUTHBEARER";
 
+type KeySet = ReturnType<typeof createLocalJWKSet>;
+
 export class OAuthValidator {
   readonly #url: URL;
   readonly #refreshMs: number;
   readonly #backoffMs: number;
-  #keys: { readonly find: JWTVerifyGetKey; readonly readMs: number } | null = null;
+  #keys: { readonly find: KeySet; readonly readMs: number } | null = null;
+  #hasReadFailed = false;
   #reading: Promise<void> | null = null;
   #fetching: AbortController | null = null;
   #demandedMs = -Infinity;
@@ -46,7 +51,14 @@ export class OAuthValidator {
     this.#backoffMs = Math.max(backoffMs, MIN_BACKOFF_MS);
   }
 
-  /** Starts to read the keys. An issuer that is down does not keep the broker from starting. */
+  /** Why no token can be checked at present; or null. Anybody may read this, so it leaves the URL to the log. */
+  get problem(): string | null {
+    if (this.#hasUsableKeys()) return null;
+    const cause = this.#hasReadFailed ? "cannot be read; the log says why" : "have not been read yet";
+    return `listener ${this.security.name} cannot check tokens: the OAuth issuer's keys ${cause}`;
+  }
+
+  /** Starts to read the keys. An issuer that is down keeps the broker from being ready, but not from starting. */
   start(): void {
     void this.#refresh();
     const intervalMs = Math.min(this.#refreshMs, this.#backoffMs);
@@ -71,6 +83,7 @@ export class OAuthValidator {
       currentDate: new Date(this.environment.clock.wallMs()),
       requiredClaims: ["exp"],
     }).catch((error) => {
+      if (error instanceof LoginFailure) throw error;
       // The library's messages can quote the token.
       throw new LoginFailure(`invalid token: ${error.code ?? error.name} ${error.claim ?? ""}`.trim());
     });
@@ -101,9 +114,19 @@ export class OAuthValidator {
   }
 
   readonly #keyFor: JWTVerifyGetKey = async (header, token) => {
-    const find = () => {
-      if (this.#keys === null || this.#ageMs() > this.#refreshMs + GRACE_MS) throw new errors.JWKSNoMatchingKey();
-      return this.#keys.find(header, token);
+    const find = async (): Promise<Awaited<ReturnType<KeySet>>> => {
+      if (!this.#hasUsableKeys()) throw new errors.JWKSNoMatchingKey();
+      try {
+        const key = await this.#keys!.find(header, token);
+        const { modulusLength = Infinity } = key.algorithm as { modulusLength?: number };
+        if (modulusLength < MIN_RSA_BITS) throw new Error(`it has fewer than ${MIN_RSA_BITS} bits`);
+        return key;
+      } catch (error) {
+        if (error instanceof errors.JOSEError && !(error instanceof errors.JWKSInvalid)) throw error;
+        // The ID has matched a key of the set, so it is the issuer's text and not the client's.
+        const name = header.kid === undefined ? `for ${header.alg}` : JSON.stringify(header.kid);
+        throw new LoginFailure(`the issuer's key ${name} cannot be used: ${keyProblem(error as Error)}`);
+      }
     };
     try {
       return await find();
@@ -116,8 +139,15 @@ export class OAuthValidator {
       void this.#refresh();
     }
     await this.#reading;
-    return await find();
+    return await find().catch((error) => {
+      const mayBeValid = error instanceof errors.JWKSNoMatchingKey && (this.#hasReadFailed || !this.#hasUsableKeys());
+      throw mayBeValid ? new LoginUnavailable("the OAuth issuer's keys cannot be read") : error;
+    });
   };
+
+  #hasUsableKeys(): boolean {
+    return this.#ageMs() <= this.#refreshMs + GRACE_MS;
+  }
 
   #ageMs(): number {
     return this.environment.clock.monotonicMs() - (this.#keys?.readMs ?? -Infinity);
@@ -126,8 +156,14 @@ export class OAuthValidator {
   #refresh(): Promise<void> {
     const { clock, logger } = this.environment;
     return this.#reading ??= this.#read().then((text) => {
-      this.#keys = { find: createLocalJWKSet(JSON.parse(text)), readMs: clock.monotonicMs() };
+      const set = JSON.parse(text);
+      const find = createLocalJWKSet(set);
+      // An empty set withdraws the former keys too.
+      this.#keys = set.keys.length > 0 ? { find, readMs: clock.monotonicMs() } : null;
+      if (this.#keys === null) throw new Error("the key set is empty");
+      this.#hasReadFailed = false;
     }).catch((error) => {
+      this.#hasReadFailed = true;
       const problem = error instanceof SyntaxError ? "not JSON in UTF-8" : errorText(error);
       logger.error("cannot read the OAuth issuer's keys", { listener: this.security.name, problem });
     }).finally(() => this.#reading = null);
@@ -147,4 +183,10 @@ export class OAuthValidator {
       timeout.cancel();
     }
   }
+}
+
+/** Adds the usual cause to the runtime's words for a key that it cannot import. */
+function keyProblem({ name, message }: Error): string {
+  if (name === "DataError") return `${message}; its numbers must be in base64url`;
+  return name === "SyntaxError" ? `${message}; its key_ops may list only "verify"` : message;
 }

@@ -22,6 +22,9 @@ export class LoginFailure extends Error {
   }
 }
 
+/** The broker cannot tell at present whether a credential is valid, so the client should try again. */
+export class LoginUnavailable extends LoginFailure {}
+
 /** The server's side of a SASL exchange, which returns only for an authenticated client. @throws {LoginFailure} */
 export type SaslExchange<Proof> = AsyncGenerator<string, { readonly proof: Proof; readonly reply: string }, string>;
 

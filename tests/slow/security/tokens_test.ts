@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
+import { generateKeyPairSync } from "node:crypto";
 import { exportJWK, generateKeyPair, type JWTPayload, SignJWT, UnsecuredJWT } from "jose";
 import { keepAlive, systemClock } from "../../../lib/base/clock.ts";
 import { ErrorCode } from "../../../lib/base/errors.ts";
@@ -31,10 +32,12 @@ import { ClusterSecret } from "../../../lib/security/authentication/cluster_secr
 import { OAuthValidator } from "../../../lib/security/authentication/oauth.ts";
 import type { SaslCredentials } from "../../../lib/security/sasl/client.ts";
 import { credentialOf, saltPassword } from "../../../lib/security/sasl/scram.ts";
+import { LoginUnavailable } from "../../../lib/security/sasl/server.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { stateOptions } from "../../support/brokers/cluster_state.ts";
 import type { RawClient } from "../../support/clients/raw_client.ts";
 import { until } from "../../support/processes/broker_process.ts";
+import { healthSays } from "../../support/processes/health_checks.ts";
 import { freePort } from "../../support/processes/ports.ts";
 import { Rest } from "../../support/schemas/rest.ts";
 import { getsIn, isServed, loggedIn, scram, tryLogIn } from "../../support/security/sasl_steps.ts";
@@ -188,8 +191,55 @@ Deno.test("The JWKS is reloaded for an unknown key ID at a limited rate, and cac
   published = "down";
   nowMs = 20 * 3_600_000;
   assert.deepEqual([await accepts(stranger), await accepts(second), reads], [false, true, 3]);
+  // The issuer may have published this key meanwhile.
+  await assert.rejects(validator.validate(await stranger.sign()), LoginUnavailable);
+  assert.equal(validator.problem, null);
   nowMs *= 2;
-  assert.ok(!await accepts(second));
+  await assert.rejects(validator.validate(await second.sign()), LoginUnavailable);
+  assert.match(validator.problem!, /keys cannot be read/);
+});
+
+securityTest(
+  "Without the issuer's keys, a broker is not ready, and lets clients with tokens try again",
+  async (pki) => {
+    const { jwks, sign } = await signer("one");
+    await using broker = await SecuredBroker.start(pki, [SASL], {
+      ...oauthSettings(pki.write("jwks", '{"keys":[]}')),
+      "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms": "100",
+      "health.listen": "127.0.0.1:0",
+    });
+    const credentials = { mechanism: "OAUTHBEARER", token: await sign() } as const;
+    using client = await broker.connect(SASL);
+    // A refusal would resolve, with its error code.
+    await assert.rejects(tryLogIn(client, credentials));
+    const cause = /listener SASL_PLAINTEXT cannot check tokens: the OAuth issuer's keys cannot be read/;
+    await healthSays(broker.process, "/readyz", cause);
+    assert.match((await broker.admin("health")).out, cause);
+    pki.write("jwks", jwks);
+    await healthSays(broker.process, "/readyz", /^ok/);
+    assert.ok(await getsIn(broker.connect(SASL), credentials));
+  },
+);
+
+Deno.test("A key that cannot be used is named with the reason", async () => {
+  const { jwks, sign } = await signer("one");
+  const [key] = JSON.parse(jwks).keys;
+  const short = generateKeyPairSync("rsa", { modulusLength: 1024 }).publicKey.export({ format: "jwk" });
+  const token = await sign();
+  const ofRsa = token.replace(/^[^.]+/, Buffer.from('{"alg":"RS256","kid":"one"}').toString("base64url"));
+  const cases: [object, string, RegExp][] = [
+    [{ ...key, x: `+/${key.x.slice(2)}=` }, token, /key "one" cannot be used: .*base64url/],
+    [{ ...key, key_ops: ["sign", "verify"] }, token, /key "one" cannot be used: .*key_ops/],
+    [{ ...short, kid: "one" }, ofRsa, /key "one" cannot be used: it has fewer than 2048 bits/],
+  ];
+  for (const [published, given, reason] of cases) {
+    const validator = new OAuthValidator(new ListenerSecurity(BrokerConfig.of(oauthSettings("/jwks")), SASL), {
+      disk: { readFile: () => Promise.resolve(Buffer.from(JSON.stringify({ keys: [published] }))) },
+      clock: systemClock,
+      logger: silentLogger,
+    });
+    await assert.rejects(validator.validate(given), reason);
+  }
 });
 
 /** Starts the authentication of a broker with one SASL listener. `stack` stops them. */
