@@ -7,6 +7,19 @@ spec:
   groups:
     - name: kaas
       rules:
+        # A pod that cannot start is no target, so its series vanish. A cluster is missed by name for a day. After that,
+        # or if it was never scraped, the alert needs all brokers to be absent. A site with only a standby has none.
+        - alert: KaasNoBrokers
+          expr: >-
+            (
+              count by (namespace, strimzi_io_cluster) (last_over_time(kaas_session_valid{job="kaas"}[1d]))
+              unless count by (namespace, strimzi_io_cluster) (kaas_session_valid{job="kaas"})
+            )
+            or on () (absent(kaas_session_valid{job="kaas"}) unless on () kaas_standby_lag_seconds)
+          for: 2m
+          labels: { severity: critical }
+          annotations:
+            summary: "No broker of the cluster is running, or none can be scraped."
         - alert: KaasProcessDown
           expr: up{job="kaas"} == 0
           for: 5m
@@ -108,11 +121,11 @@ spec:
           annotations:
             summary: "{{ $labels.folder }} is full, and producers are refused."
         - alert: KaasVolumeFillingUp
-          expr: min by (namespace, strimzi_io_cluster, folder) (predict_linear(kaas_volume_free_bytes[6h], 86400)) < 0
+          expr: min by (namespace, strimzi_io_cluster, folder) (predict_linear(kaas_volume_free_bytes[6h], 86400) - kaas_volume_reserve_bytes) < 0
           for: 1h
           labels: { severity: warning }
           annotations:
-            summary: "{{ $labels.folder }} will be full within a day."
+            summary: "{{ $labels.folder }} will refuse producers within a day."
         - alert: KaasSlowSyncs
           expr: histogram_quantile(0.99, rate(kaas_volume_operation_seconds_bucket{operation="sync"}[5m])) > 0.5
           for: 10m

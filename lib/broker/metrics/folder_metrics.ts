@@ -35,6 +35,7 @@ export function* folderMetrics(disk: GuardedDisk, resources: FolderResources, wa
   const known = (bytes: number) => bytes < 0 ? null : bytes;
   yield gauge("kaas_volume_size_bytes", "Size of the file system.", (one) => known(one.totalBytes));
   yield gauge("kaas_volume_free_bytes", "Free space, including the reserve.", (one) => known(one.freeBytes));
+  yield gauge("kaas_volume_reserve_bytes", "Free space at which producers are refused.", (one) => one.reserveBytes);
   yield gauge("kaas_volume_full", "1 while producers are refused for lack of space.", (one) => Number(one.isFull));
   yield gauge("kaas_volume_unwritten_bytes", "Appended bytes that wait to be written.", (one) => one.unwrittenBytes);
   yield gauge(

@@ -123,6 +123,24 @@ async function promtool(args: string[], input = ""): Promise<void> {
   assert.deepEqual([new TextDecoder().decode(stderr), code], ["", 0]);
 }
 
+/** Runs promtool's unit tests on the alerts. Their series have a value for each minute. */
+async function testRules(cases: readonly object[]): Promise<void> {
+  using folder = temporaryFolder();
+  const tests = cases.map((one) => ({ interval: "1m", ...one }));
+  await Deno.writeTextFile(`${folder.path}/rules.yml`, JSON.stringify(alerts));
+  await Deno.writeTextFile(`${folder.path}/tests.yml`, JSON.stringify({ rule_files: ["rules.yml"], tests }));
+  await promtool(["test", "rules", `${folder.path}/tests.yml`]);
+}
+
+/** Returns the check that exactly these alerts are firing, once each. */
+function firesAt(time: string, names: readonly string[]): object {
+  return {
+    expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
+    eval_time: time,
+    exp_samples: names.map((name) => ({ labels: `{alertname="${name}"}`, value: 1 })),
+  };
+}
+
 /** Appends two records, an hour old, to each partition. */
 async function fill(cluster: TestCluster): Promise<void> {
   for (let partition = 0; partition < 6; partition++) {
@@ -235,10 +253,10 @@ clusterTest("Dashboard and alert queries return data, and no metric is counted t
       );
     }
   }
-  // Without its threshold, each alert has a value. These brokers have no further workers or certificates, and the
-  // group has committed.
+  // Without its threshold, each alert has a value. But a broker is running, without further workers or certificates,
+  // and the group has committed.
   for (const { alert, expr } of alerts.groups[0].rules) {
-    if (!/WorkerDown|Certificate|NeverCommitted/.test(alert)) {
+    if (!/NoBrokers|WorkerDown|Certificate|NeverCommitted/.test(alert)) {
       await prometheus.finds(expr.replace(/ (==|<|>) [\d.]+$/, ""));
     }
   }
@@ -248,7 +266,6 @@ Deno.test(
   "The alerts for backups, standbys and certificates fire just above their thresholds",
   { ignore },
   async () => {
-    using folder = temporaryFolder();
     const backup = (lag: number, interval: number) => ({
       kaas_backup_lag_seconds: lag,
       kaas_backup_increment_interval_seconds: interval,
@@ -265,17 +282,60 @@ Deno.test(
       [{ 'kaas_certificate_expiry_timestamp_seconds{use="served"}': 1199 }, "KaasCertificateExpired"],
       [{ 'kaas_certificate_expiry_timestamp_seconds{use="trusted"}': 1199 }],
     ];
-    const tests = cases.map(([gauges, ...firing]) => ({
-      interval: "1m",
-      input_series: Object.entries(gauges).map(([series, value]) => ({ series, values: `${value}+0x20` })),
-      promql_expr_test: [{
-        expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
-        eval_time: "20m",
-        exp_samples: firing.map((name) => ({ labels: `{alertname="${name}"}`, value: 1 })),
-      }],
-    }));
-    await Deno.writeTextFile(`${folder.path}/rules.yml`, JSON.stringify(alerts));
-    await Deno.writeTextFile(`${folder.path}/tests.yml`, JSON.stringify({ rule_files: ["rules.yml"], tests }));
-    await promtool(["test", "rules", `${folder.path}/tests.yml`]);
+    await testRules(cases.map(([gauges, ...firing]) => ({
+      input_series: [
+        { series: 'kaas_session_valid{job="kaas"}', values: "1+0x20" },
+        ...Object.entries(gauges).map(([series, value]) => ({ series, values: `${value}+0x20` })),
+      ],
+      promql_expr_test: [firesAt("20m", firing)],
+    })));
   },
 );
+
+Deno.test("A critical alert fires when all brokers of a cluster are gone", { ignore }, async () => {
+  const broker = (cluster: string, instance: number, values: string) => ({
+    series: `kaas_session_valid{job="kaas",strimzi_io_cluster="${cluster}",instance="${cluster}-${instance}"}`,
+    values,
+  });
+  const stays = "1+0x20";
+  const vanishes = "1+0x10 stale";
+  const standby = { series: 'kaas_standby_lag_seconds{job="kaas"}', values: stays };
+  const cases: [object[], ...firing: string[]][] = [
+    [[broker("a", 0, vanishes), broker("a", 1, stays)]],
+    [[broker("a", 0, vanishes), broker("a", 1, vanishes)], "KaasNoBrokers"],
+    [[broker("a", 0, vanishes), broker("b", 0, stays)], "KaasNoBrokers"],
+    [[broker("a", 0, vanishes), standby], "KaasNoBrokers"],
+    [[{ series: 'up{job="kaas"}', values: "0+0x20" }], "KaasNoBrokers", "KaasProcessDown"],
+    [[], "KaasNoBrokers"],
+    [[standby]],
+  ];
+  await testRules(cases.map(([series, ...firing]) => ({
+    input_series: series,
+    promql_expr_test: [firesAt("20m", firing)],
+  })));
+});
+
+Deno.test("The alert for a filling volume predicts when the reserve is reached", { ignore }, async () => {
+  // A day later, 440 bytes are free.
+  await testRules([400, 600].map((reserve) => ({
+    input_series: [
+      { series: 'kaas_session_valid{job="kaas"}', values: "1+0x120" },
+      { series: 'kaas_volume_free_bytes{folder="/data"}', values: "2000-1x120" },
+      { series: 'kaas_volume_reserve_bytes{folder="/data"}', values: `${reserve}+0x120` },
+    ],
+    promql_expr_test: [firesAt("120m", reserve === 600 ? ["KaasVolumeFillingUp"] : [])],
+  })));
+});
+
+Deno.test("The dashboard counts brokers and not their workers, and shows 0 without any", { ignore }, async () => {
+  const { panels } = JSON.parse(readSource("deploy/monitoring/dashboard.json"));
+  const expr = panels.find(({ title }: { title: string }) => title === "Brokers").targets[0].expr
+    .replace(/\$namespace|\$cluster/g, ".*");
+  const workers = [0, 1].map((worker) => (
+    { series: `kaas_session_valid{job="kaas",instance="a",worker="${worker}"}`, values: "1 stale" }
+  ));
+  const counts = [1, 0].map((value, minute) => (
+    { expr, eval_time: `${minute}m`, exp_samples: [{ labels: "{}", value }] }
+  ));
+  await testRules([{ input_series: workers, promql_expr_test: counts }]);
+});
