@@ -11,6 +11,15 @@ const MAX_ALIASES = 100;
 const MAX_DEPTH = 64;
 const MAX_ERRORS = 10;
 
+/** The parser's own messages quote the tag, which may be a password. */
+const TAG_CODES = ["TAG_RESOLVE_FAILED", "BAD_COLLECTION_TYPE"];
+const TAG_PROBLEM = "unknown YAML tag; if the value begins with !, put it in quotes";
+
+interface Pair {
+  readonly key: unknown;
+  readonly value: unknown;
+}
+
 /** A setting as given in one source. `where` names the source in messages. */
 export interface GivenSetting {
   readonly name: string;
@@ -34,10 +43,14 @@ export function readConfigFile(path: string, text: string): GivenSettings {
   // The parser's search for repeated keys takes quadratic time, and a setting that is given twice is refused later.
   const document = parseDocument(text, { lineCounter: lines, prettyErrors: false, merge: true, uniqueKeys: false });
   const at = (offset: number | undefined) => offset === undefined ? path : `${path}:${lines.linePos(offset).line}`;
-  if (document.errors.length > 0) {
+  // The parser only warns of an unknown tag, and drops it from the value.
+  const errors = [...document.errors, ...document.warnings.filter(({ code }) => TAG_CODES.includes(code))];
+  if (errors.length > 0) {
     return {
       settings: [],
-      problems: document.errors.slice(0, MAX_ERRORS).map((error) => `${at(error.pos[0])}: ${error.message}`),
+      problems: errors.slice(0, MAX_ERRORS).map(({ pos, code, message }) =>
+        `${at(pos[0])}: ${TAG_CODES.includes(code) ? TAG_PROBLEM : message}`
+      ),
     };
   }
   const settings: GivenSetting[] = [];
@@ -69,8 +82,29 @@ export function readConfigFile(path: string, text: string): GivenSettings {
     if (values.length === items.length) settings.push({ name, values, where });
   }
 
-  function visitMap(prefix: string, pairs: readonly { key: unknown; value: unknown }[], depth: number): void {
-    for (const { key, value } of pairs) {
+  /** Replaces each `<<` by the entries of its maps. A map's own keys win, and then the earlier maps. */
+  function merged(pairs: readonly Pair[]): Pair[] {
+    const isMerge = ({ key }: Pair) => isScalar(key) && typeof key.value === "symbol";
+    const all = pairs.filter((pair) => !isMerge(pair));
+    const names = new Set(all.map(({ key }) => scalarText(key)));
+    for (const { key, value } of pairs.filter(isMerge)) {
+      const where = at((key as Node).range?.[0]);
+      const sources = resolved(value, where);
+      for (const item of isSeq(sources) ? sources.items : [sources]) {
+        const map = resolved(item, where);
+        if (!isMap(map)) throw new RangeError(`${where}: << takes a map, or a list of maps`);
+        const added = merged(map.items).filter((pair) => !names.has(scalarText(pair.key)));
+        for (const pair of added) {
+          names.add(scalarText(pair.key));
+          all.push(pair);
+        }
+      }
+    }
+    return all;
+  }
+
+  function visitMap(prefix: string, pairs: readonly Pair[], depth: number): void {
+    for (const { key, value } of merged(pairs)) {
       const keyText = scalarText(key);
       const offset = (key as Node | null)?.range?.[0];
       if (keyText === null || keyText === "") problems.push(`${at(offset)}: expected the name of a setting`);

@@ -194,3 +194,22 @@ Deno.test("Empty KAAS_* variables, and those that Kubernetes sets for Services, 
   });
   assert.equal(isSettingVariable("KAAS_LISTENERS"), true);
 });
+
+Deno.test("An unknown YAML tag is refused without being quoted, since it may be a password", () => {
+  for (const value of ["!Xy7secret", "!secret name", "!a!secret", "!secret [a]"]) {
+    assert.deepEqual(problemsOf({ yaml: `num.partitions: 1\nssl.key.password: ${value}` }), [
+      "kaas.yaml:2: unknown YAML tag; if the value begins with !, put it in quotes",
+    ], value);
+  }
+  for (const value of ["'!secret'", "!!str '!secret'"]) {
+    assert.equal(settingsOf({ yaml: `ssl.key.password: ${value}` }).config.get("ssl.key.password"), "!secret");
+  }
+});
+
+Deno.test("YAML's << merges maps, whose keys yield to the own and the earlier ones", () => {
+  const { settings, problems } = readConfigFile("f", "a: &a {x: 1, y: 1}\nb: {<<: [*a, {y: 2, z: 2}], x: 3}");
+  assert.deepEqual(problems, []);
+  assert.equal(settings.map(({ name, values }) => `${name}=${values}`).join(" "), "a.x=1 a.y=1 b.x=3 b.y=1 b.z=2");
+  assert.match(problemsOf({ yaml: "<<: 1" })[0], /^kaas\.yaml:1: << takes a map/);
+  assert.match(problemsOf({ yaml: "a: &a {<<: *a}" })[0], /aliases are used more than 100 times/);
+});
