@@ -14,7 +14,7 @@ export function importStrimziCommand({ terminal, readTextFile }: CommandContext)
     .option("--cluster <NAME>", "name of the kaas cluster", "kaas")
     .action(async (file, { cluster }) => {
       // In a bundle, the dynamic import of a CommonJS package has only a default export.
-      const { parseAllDocuments, stringify } = (await import("yaml")).default;
+      const { parseAllDocuments, stringify, visit } = (await import("yaml")).default;
       const { depthProblem } = await import("../config_file.ts");
       const { convertStrimzi } = await import("../../lib/kubernetes/operator/strimzi.ts");
       try {
@@ -26,6 +26,13 @@ export function importStrimziCommand({ terminal, readTextFile }: CommandContext)
         // The search for repeated keys takes quadratic time. As with kubectl, the last one counts.
         const documents = parseAllDocuments(text, { ...format, uniqueKeys: false }).map((document) => {
           if (document.errors.length > 0) throw document.errors[0];
+          visit(document, {
+            Scalar(_, node) {
+              // The library takes `e2` for a number, and knows dates and base 60. To Kubernetes, all these are text.
+              const isText = Number.isNaN(node.value) || node.value instanceof Date || node.format === "TIME";
+              if (isText) node.value = node.source;
+            },
+          });
           return document.toJS();
         });
         const resources = convertStrimzi(documents, cluster, (note) => terminal.err(`${note}\n`));

@@ -107,3 +107,18 @@ Deno.test("~ is the home folder in files, flags, arguments and variables", async
     assert.match(err, /no file \/users\/ann\/a/, args.join(" "));
   }
 });
+
+Deno.test("import-strimzi keeps as text what Kubernetes reads as text", async () => {
+  for (const name of ["e2", "E-1", "2027-01-05", "1:30"]) {
+    const yaml = `apiVersion: kafka.strimzi.io/v1beta2
+kind: KafkaTopic
+metadata:
+  name: ${name}
+spec:
+  topicName: ${name}
+  partitions: 3
+`;
+    const { out, err } = await run(["import-strimzi", "topics.yaml"], { readTextFile: () => Promise.resolve(yaml) });
+    assert.ok(out.includes(`topicName: "${name}"\n  partitions: 3\n`), out + err);
+  }
+});
