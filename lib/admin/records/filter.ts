@@ -83,6 +83,22 @@ function member(owner: unknown, name: string): unknown {
 /** Returns ms since 1970 for a time that a person has written, or NaN. */
 type TimeParser = (text: string) => number;
 
+const ESCAPES: Readonly<Record<string, string>> = { n: "\n", r: "\r", t: "\t", b: "\b", f: "\f", v: "\v" };
+
+/** Reads the escapes of all quoted text again, because jsep drops the backslash of those that it does not know. */
+function readEscapes(node: Node): void {
+  if (node.type === "UnaryExpression") readEscapes(node.argument);
+  else if (node.type === "BinaryExpression") [node.left, node.right].forEach(readEscapes);
+  else if (node.type === "MemberExpression") [node.object, node.property].forEach(readEscapes);
+  else if (node.type === "Literal" && typeof node.value === "string") {
+    node.value = node.raw.slice(1, -1).replace(/\\(u[\da-fA-F]{4}|.)/gs, (escape: string, code: string) => {
+      if (code.length > 1) return String.fromCharCode(parseInt(code.slice(1), 16));
+      if (code in ESCAPES || `\\"'/`.includes(code)) return ESCAPES[code] ?? code;
+      throw new Error(`${escape} is no escape; write \\\\ for a backslash, or \\u and four hexadecimal digits`);
+    });
+  }
+}
+
 /** Returns whether a node is quoted text that is no number. */
 function isWord(node: Node): node is Node & { type: "Literal"; value: string } {
   return node.type === "Literal" && typeof node.value === "string" && Number.isNaN(numberOf(node.value));
@@ -94,6 +110,14 @@ function isLogical(node: Node): node is Node & { type: "BinaryExpression" } {
 
 function isComparison(node: Node): boolean {
   return node.type === "BinaryExpression" && !isLogical(node);
+}
+
+function isNegation(node: Node): boolean {
+  return node.type === "UnaryExpression" && node.operator === "!";
+}
+
+function isTruthValue(node: Node): boolean {
+  return isNegation(node) || isComparison(node) || (node.type === "Literal" && typeof node.value === "boolean");
 }
 
 /** In `key == "a" || "b"`, the last part would be true of every record. */
@@ -155,6 +179,9 @@ function compile(node: Node, timeOf: TimeParser): Term {
   }
   if (node.type === "BinaryExpression" && node.operator in operators) {
     const { operator, left, right } = node;
+    if (isComparison(node) && isNegation(left) && !isTruthValue(right)) {
+      throw new Error(`! negates only what is next to it; write !(… ${operator} …)`);
+    }
     const [ofLeft, ofRight] = operator === "contains" || isLogical(node)
       ? [compile(left, timeOf), compile(right, timeOf)]
       : [operand(left, right, timeOf), operand(right, left, timeOf)];
@@ -180,6 +207,7 @@ export type RecordFilter = (record: DecodedRecord) => boolean;
 export function expressionFilter(expression: string, timeOf: TimeParser): RecordFilter {
   try {
     const root = jsep(expression);
+    readEscapes(root);
     const times = new Map<string, number>();
     const term = compile(root, (text) => times.get(text) ?? times.set(text, timeOf(text)).get(text)!);
     requireConditions(root);

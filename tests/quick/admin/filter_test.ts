@@ -141,3 +141,20 @@ Deno.test("A filter reads JSON with NaN, and reports JSON that it cannot read", 
   assert.ok(!matches('value.station == "north"', { value: cut }));
   assert.match(cut.problem, /not valid JSON/);
 });
+
+Deno.test("A filter reads JSON's escapes, and refuses others", () => {
+  const value = new Content(Buffer.from(JSON.stringify({ café: "café", path: "C:\\users/'a'\n" })));
+  assert.ok(matches(String.raw`value["caf\u00e9"] == "caf\u00E9"`, { value }));
+  assert.ok(matches(String.raw`value.path == 'C:\\users\/\'a\'\n'`, { value }));
+  for (const text of [String.raw`"C:\users"`, String.raw`"\d"`, String.raw`"\xe9"`]) {
+    assert.throws(() => matches(`value contains ${text}`, { value }), /is no escape/);
+  }
+});
+
+Deno.test("A filter refuses a ! that negates only one side of a comparison", () => {
+  const value = new Content(Buffer.from('{"paid": false}'));
+  for (const expression of ['!value contains "x"', "!value.n == 1", 'offset == 0 && !key == "a"']) {
+    assert.throws(() => matches(expression, { value }), /write !\(/);
+  }
+  assert.ok(matches('!(value contains "x") && !value.paid && !value.paid == true', { value }));
+});
