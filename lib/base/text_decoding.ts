@@ -14,11 +14,26 @@ const LONGEST_MARK_BYTES = 3;
 /** Decodes a whole file. @throws {SyntaxError} that names the line, but not the file */
 export function decodeText(bytes: Uint8Array): string {
   const text = legacyHookDecode(bytes);
-  // U+FFFD stands for what did not decode. NUL is in binary files, and in UTF-16 without its mark.
-  const at = text.search(/[\0\ufffd]/);
+  const decoded = text.includes("\ufffd") ? decodedStart(bytes, text) : text;
+  // NUL is in binary files, and in UTF-16 without its mark.
+  const nul = decoded.indexOf("\0");
+  const at = nul < 0 && decoded.length < text.length ? decoded.length : nul;
   if (at < 0) return text;
   const line = text.slice(0, at).split("\n").length;
   throw new SyntaxError(`line ${line} is not UTF-8 text; save the file in that encoding`);
+}
+
+/**
+ * Returns the text up to the first U+FFFD that stands for bytes that did not decode. A file may also hold that character
+ * itself, and only then does encoding the text give the same bytes again.
+ */
+function decodedStart(bytes: Uint8Array, text: string): string {
+  const encoding = getBOMEncoding(bytes);
+  const again = Buffer.from(encoding ? `\ufeff${text}` : text, encoding?.startsWith("utf-16") ? "utf16le" : "utf8");
+  if (encoding === "utf-16be") again.swap16();
+  const at = again.findIndex((byte, index) => byte !== bytes[index]);
+  // The difference may lie within the character, whose first bytes then decode to U+FFFD once more.
+  return at < 0 ? text : legacyHookDecode(again.subarray(0, at)).replace(/\ufffd$/, "");
 }
 
 /** Decodes a file that may be PEM. Only its blocks count, so the notes between them may hold any bytes. */
@@ -43,10 +58,8 @@ export async function* utf8Chunks(chunks: AsyncIterable<Uint8Array>): AsyncGener
 }
 
 async function* transcoded(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Buffer> {
-  // `checked` refuses NUL, and finds its line.
-  const encoded = (text: string) => Buffer.from(text.replaceAll("\ufffd", "\0"));
   let head: Buffer | null = Buffer.alloc(0);
-  let decoder: TextDecoder | undefined;
+  let transcode: Transcoder | undefined;
   for await (const chunk of chunks) {
     let bytes = Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length);
     if (head !== null) {
@@ -56,11 +69,28 @@ async function* transcoded(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Bu
       head = null;
       const encoding = getBOMEncoding(bytes);
       if (encoding === "utf-8") bytes = bytes.subarray(LONGEST_MARK_BYTES);
-      else if (encoding !== null) decoder = new TextDecoder(encoding);
+      else if (encoding !== null) transcode = transcoder(encoding);
     }
-    yield decoder ? encoded(decoder.decode(bytes, { stream: true })) : bytes;
+    yield transcode ? transcode(bytes, true) : bytes;
   }
-  yield encoded(head === null ? decoder?.decode() ?? "" : legacyHookDecode(head));
+  if (head !== null) yield transcoder(getBOMEncoding(head) ?? "utf-8")(head, false);
+  else if (transcode) yield transcode(new Uint8Array(), false);
+}
+
+type Transcoder = (bytes: Uint8Array, hasMore: boolean) => Buffer;
+
+/** Converts to UTF-8. What does not decode becomes NUL, which `checked` refuses with its line. */
+function transcoder(encoding: string): Transcoder {
+  const lenient = new TextDecoder(encoding);
+  const strict = new TextDecoder(encoding, { fatal: true });
+  return (bytes, stream) => {
+    const text = lenient.decode(bytes, { stream });
+    try {
+      return Buffer.from(strict.decode(bytes, { stream }));
+    } catch {
+      return Buffer.from(text.replaceAll("\ufffd", "\0"));
+    }
+  };
 }
 
 /** Returns the length of a final CR or non-ASCII character, which the next chunk may continue. */
