@@ -94,18 +94,27 @@ export async function connectionOf(given: CommandContext, options: ConnectedOpti
   };
 }
 
-/** Returns how to reach the broker on this machine, unless anything names a cluster or credentials. */
+/**
+ * Returns how to reach the broker on this machine, unless anything names a cluster or credentials. A data folder that
+ * this user may not read is named only if the default address fails too, since an open broker needs no secret.
+ */
 async function localConnectionOf(context: CommandContext, options: ConnectedOptions) {
   if (hasClusterFlag(options)) return null;
   const environment = await withProfile(context.environment, options, false);
   if (environment.KAAS_BOOTSTRAP || namesLogin(environment, options)) return null;
   const given = (environment.KAAS_DATA || environment.KAFKA_LOG_DIRS)?.split(",", 1);
+  let unreadable: string | undefined;
   for (const folder of given ?? USUAL_DATA_FOLDERS) {
-    if (await Deno.stat(clusterFolderOf(folder)).catch(() => null) === null) continue;
+    const error = await Array.fromAsync(Deno.readDir(clusterFolderOf(folder))).then(() => null, (error) => error);
+    if (error instanceof Deno.errors.PermissionDenied) unreadable = folder;
+    if (error !== null) continue;
     const { brokersOfVolume } = await import("../../lib/admin/operations/volume_brokers.ts");
     return await brokersOfVolume(folder, await caCertsOf(folder), { onThisMachine: true });
   }
-  return null;
+  return unreadable === undefined ? null : {
+    unreachableAdvice: `this user may not read the data folder ${unreadable}; run the command as the broker's user, ` +
+      "as with sudo -u kaas, or name a broker with --bootstrap HOST:PORT",
+  };
 }
 
 /** Returns the CA that `--secure` has made in a data folder, in PEM, if there is one. */

@@ -122,3 +122,19 @@ spec:
     assert.ok(out.includes(`topicName: "${name}"\n  partitions: 3\n`), out + err);
   }
 });
+
+Deno.test("A command that reaches no broker names the data folder that it may not read", async () => {
+  // Root may read everything, and another broker may have the default port.
+  const { readDir, connect } = Deno;
+  using restoring = new DisposableStack();
+  restoring.defer(() => Object.assign(Deno, { readDir, connect }));
+  Object.assign(Deno, {
+    readDir: () => ({
+      [Symbol.asyncIterator]: () => ({ next: () => Promise.reject(new Deno.errors.PermissionDenied()) }),
+    }),
+    connect: () => Promise.reject(new Deno.errors.ConnectionRefused()),
+  });
+  const { code, out, err } = await run(["health"], { environment: { KAAS_DATA: "/volume" } });
+  assert.notEqual(code, 0);
+  assert.match(out + err, /may not read the data folder \/volume; .*sudo -u kaas/);
+});
