@@ -158,7 +158,7 @@ async function serve(settings: StartSettings, context: CommandContext, isContain
 
 /** Returns the settings with the workers and budgets that fit this machine or container. @throws {Error} */
 async function fitted(given: BrokerConfig): Promise<BrokerConfig> {
-  const limitBytes = memoryLimit();
+  const limitBytes = memoryLimit(given.get("memory.limit.bytes"));
   const fittingWorkers = Math.max(1, Math.floor(limitBytes / AUTO_WORKER_BYTES));
   const config = withWorkerCount(given, Math.min(navigator.hardwareConcurrency, fittingWorkers));
   if (limitBytes === Infinity) return config;

@@ -21,11 +21,13 @@ import { listOf, SAMPLE_BYTES, verifiedStore } from "../../../lib/backup/verdict
 import { ACCEPT_DATA_LOSS } from "../../../lib/base/advice.ts";
 import { mapLimited } from "../../../lib/base/async/map_limited.ts";
 import { keepAlive, repeat, systemClock, systemRandom } from "../../../lib/base/clock.ts";
-import { CommandFailure } from "../../../lib/base/command_errors.ts";
+import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import { KafkaError } from "../../../lib/base/errors.ts";
 import { errorText } from "../../../lib/base/observability/logger.ts";
 import { sizeText, table, timeText } from "../../../lib/base/text_table.ts";
 import { commandSizes } from "../../../lib/config/memory_plan.ts";
+import { parseSetting } from "../../../lib/config/setting.ts";
+import { brokerSettings } from "../../../lib/config/settings.ts";
 import { ignoreLost } from "../../../lib/storage/remote/object_store.ts";
 import { DiskError } from "../../../lib/volume/disk/disk.ts";
 import { DamagedFileError } from "../../../lib/volume/disk/json_file.ts";
@@ -129,12 +131,22 @@ export async function remove(
 
 const machine = { disk: realDisk, clock: systemClock, random: systemRandom };
 
+/** Commands take no settings, but run with a broker's variables. @throws {UsageError} */
+function givenMemoryLimit(environment: CommandContext["environment"]): number {
+  const variable = ["KAAS_MEMORY_LIMIT_BYTES", "KAFKA_MEMORY_LIMIT_BYTES"].find((name) => environment[name]);
+  if (variable === undefined) return -1;
+  const outcome = parseSetting(brokerSettings["memory.limit.bytes"], environment[variable]);
+  if (!outcome.ok) throw new UsageError([`${variable}: ${outcome.message}`]);
+  return outcome.value as number;
+}
+
 /** Runs `work` on the stores that the environment gives access to, and shows its progress. */
 export async function withStores<T>(
   { terminal, environment, giveUp }: CommandContext,
   { timeout = DEFAULT_REQUEST_TIMEOUT_S }: { readonly timeout?: number | undefined },
   work: (stores: Stores, progress: SharedProgress, access: StoreAccess) => Promise<T>,
 ): Promise<T> {
+  const limitBytes = memoryLimit(givenMemoryLimit(environment));
   await giveUp("env");
   const progress = new SharedProgress();
   const bar = new ProgressBar(terminal, systemClock, 1);
@@ -145,7 +157,7 @@ export async function withStores<T>(
     shown = fraction;
   });
   try {
-    const access = { environment, timeoutMs: timeout * 1000, sizes: commandSizes(memoryLimit()).stores };
+    const access = { environment, timeoutMs: timeout * 1000, sizes: commandSizes(limitBytes).stores };
     using _ = limitStoreGarbage(systemClock, access);
     return await keepAlive(work(new StoreWork(machine, access), progress, access));
   } catch (error) {

@@ -43,6 +43,7 @@ const LOCAL: ReadonlySet<string> = new Set([
   "log.dirs",
   "log.format",
   "log.level",
+  "memory.limit.bytes",
   "node.id",
   "num.workers",
   "process.roles",

@@ -194,10 +194,11 @@ const awaited = new Set<string>();
 const locked = new Map<string, Deno.FsFile>();
 
 /**
- * Returns the memory limit of this process's cgroup, v1 or v2, in bytes. Infinity if the limit is unknown, or not below
- * the machine's memory.
+ * Returns the lower of `givenBytes`, if positive, and the memory limit of this process's cgroup. Infinity if neither is
+ * known and below the machine's memory. The runtime misses the limit of a container on cgroup v1, and `memory.high`, and
+ * the sandbox hides those files.
  */
-export function memoryLimit(): number {
-  const bytes = process.constrainedMemory?.() ?? 0;
-  return bytes > 0 && bytes < Deno.systemMemoryInfo().total ? bytes : Infinity;
+export function memoryLimit(givenBytes: number): number {
+  const limits = [givenBytes, process.constrainedMemory?.() ?? 0];
+  return Math.min(...limits.filter((bytes) => bytes > 0 && bytes < Deno.systemMemoryInfo().total));
 }

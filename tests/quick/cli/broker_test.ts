@@ -115,3 +115,12 @@ Deno.test("kaas broker says why it refuses a data folder below /dev", { ignore: 
   const { stderr } = await new Deno.Command(program, { args, cwd: repositoryFolder }).output();
   assert.match(new TextDecoder().decode(stderr), /cannot start: .*sandbox refuses all paths below \/dev/);
 });
+
+Deno.test("kaas broker takes its memory limit from the variable that the operator sets", async () => {
+  await withFolder(async (folder) => {
+    const [program, ...args] = brokerCommand("--data", folder, "--listen", "127.0.0.1:0");
+    const env = { KAFKA_CLUSTER_CREATE_ENABLE: "true", KAFKA_MEMORY_LIMIT_BYTES: String(200 << 20) };
+    const { stderr } = await new Deno.Command(program, { args, env, cwd: repositoryFolder }).output();
+    assert.match(new TextDecoder().decode(stderr), /the memory limit is 200 MiB, and this broker needs at least/);
+  });
+});

@@ -58,7 +58,13 @@ spec:
             - secretRef:
                 name: {{ quote . }}
           {{- end }}
-          {{- with .Values.broker.extraEnv }}
+          {{- $env := default list .Values.broker.extraEnv }}
+          {{- if ((.Values.broker.resources).limits).memory }}
+          {{- /* On cgroup v1, a process cannot detect its limit. */}}
+          {{- $limit := dict "resourceFieldRef" (dict "resource" "limits.memory" "divisor" "1") }}
+          {{- $env = prepend $env (dict "name" "KAFKA_MEMORY_LIMIT_BYTES" "valueFrom" $limit) }}
+          {{- end }}
+          {{- with $env }}
           env:
             {{- toYaml . | nindent 12 }}
           {{- end }}

@@ -78,6 +78,12 @@ spec:
             # The controller creates the cluster.
             - name: KAFKA_CLUSTER_CREATE_ENABLE
               value: "false"
+            # On cgroup v1, a broker cannot detect its limit.
+            - name: KAFKA_MEMORY_LIMIT_BYTES
+              valueFrom:
+                resourceFieldRef:
+                  resource: limits.memory
+                  divisor: "1"
           ports:
             - name: kafka
               containerPort: 9092

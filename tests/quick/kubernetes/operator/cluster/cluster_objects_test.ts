@@ -220,3 +220,15 @@ Deno.test("Secret settings reach a broker as variables, and not on its command l
     .map(({ name, value }: Record<string, string>) => [nameOfEnvironment(name), value]);
   assert.deepEqual(given, Object.entries(config).slice(0, 3).map(([name, value]) => [scopeOf(name), value]));
 });
+
+Deno.test("The broker and the restore are told their memory limit, if they have one", () => {
+  const limitsOf = (resources: object): unknown[] => {
+    const { initContainers, containers } = objectsOf({ resources, backup: { url: "s3://a", restore: "latest" } })
+      .named("StatefulSet", "events-broker").spec.template.spec;
+    return [initContainers[0], containers[0]].map(({ env }) =>
+      env.find(({ name }: { name: string }) => name === "KAFKA_MEMORY_LIMIT_BYTES")?.valueFrom.resourceFieldRef.resource
+    );
+  };
+  assert.deepEqual(limitsOf({ limits: { memory: "1Gi" } }), ["limits.memory", "limits.memory"]);
+  assert.deepEqual(limitsOf({ requests: { memory: "1Gi" } }), [undefined, undefined]);
+});
