@@ -8,20 +8,36 @@ import { X509Certificate } from "node:crypto";
 import { decodePem } from "../../base/text_decoding.ts";
 import { isVersion3 } from "../../network/key_proof.ts";
 import { meetsConstraints } from "./certificate_names.ts";
-import { type Asn1, contentOf, hasTag, membersOf, oidOf, parseDer, pemBlocks, toDer, toPem } from "./der.ts";
+import { type Asn1, contentOf, hasTag, integerOf, membersOf, oidOf, parseDer, pemBlocks, toDer, toPem } from "./der.ts";
 import { commonNameOf, distinguishedName } from "./principal_names.ts";
+import { isSigned, needsLongDigest, schemeOf, unsupportedKey } from "./signatures.ts";
 
 const KEY_USAGE = "2.5.29.15";
 const ALTERNATIVE_NAMES = "2.5.29.17";
 const BASIC_CONSTRAINTS = "2.5.29.19";
 const NAME_CONSTRAINTS = "2.5.29.30";
 const POLICIES = "2.5.29.32";
+const POLICY_CONSTRAINTS = "2.5.29.36";
 const EXTENDED_KEY_USAGE = "2.5.29.37";
-const UNDERSTOOD = [KEY_USAGE, ALTERNATIVE_NAMES, BASIC_CONSTRAINTS, NAME_CONSTRAINTS, POLICIES, EXTENDED_KEY_USAGE];
+const INHIBIT_ANY_POLICY = "2.5.29.54";
+const UNDERSTOOD = [
+  KEY_USAGE,
+  ALTERNATIVE_NAMES,
+  BASIC_CONSTRAINTS,
+  NAME_CONSTRAINTS,
+  POLICIES,
+  POLICY_CONSTRAINTS,
+  EXTENDED_KEY_USAGE,
+  INHIBIT_ANY_POLICY,
+];
+const ANY_POLICY = "2.5.29.32.0";
 const PURPOSES = { client: "1.3.6.1.5.5.7.3.2", server: "1.3.6.1.5.5.7.3.1", any: "2.5.29.37.0" };
 type Role = "client" | "server";
 /** RSA with MD2, MD5 and SHA-1, and ECDSA with SHA-1. */
 const WEAK_SIGNATURES = ["1.2.840.113549.1.1.2", "1.2.840.113549.1.1.4", "1.2.840.113549.1.1.5", "1.2.840.10045.4.1"];
+const ECDSA_WITH_SHA_256 = "1.2.840.10045.4.3.2";
+/** How often the key of an untrusted certificate is tried. A peer could otherwise have each tried with all others. */
+const MAX_UNTRUSTED_CHECKS = 10;
 const DIGITAL_SIGNATURE = 0x80;
 const CERTIFICATE_SIGNING = 0x04;
 
@@ -84,11 +100,58 @@ export class Certificate {
   }
 
   isSignedBy(issuer: Certificate): boolean {
-    try {
-      return this.issuer === issuer.subject && this.#native.verify(issuer.#native.publicKey);
-    } catch {
-      return false;
+    if (this.issuer !== issuer.subject) return false;
+    return holds(() => this.#native.verify(issuer.#native.publicKey)) || holds(() => {
+      const [signed, algorithm, signature] = membersOf(parseDer(this.der));
+      const scheme = schemeOf(algorithm);
+      return this.#isCanonical && scheme !== null &&
+        isSigned(toDer(signed), contentOf(signature).subarray(1), scheme, issuer.publicKey);
+    });
+  }
+
+  /** Describes this certificate's signature if that of `issuer` is not supported in this form; otherwise null. */
+  unsupportedSignature(issuer: Certificate): string | null {
+    if (this.#signatureAlgorithm === ECDSA_WITH_SHA_256 && issuer.needsLongDigest) {
+      return "is signed with P-521 and SHA-256, which kaas does not support; sign it again with openssl x509 -req -sha512";
     }
+    if (holds(() => schemeOf(membersOf(parseDer(this.der))[1]) !== null)) return null;
+    return `has a signature of type ${this.#signatureAlgorithm}, or with parameters, that kaas does not support; ` +
+      "sign it again with openssl x509 -req -sha512";
+  }
+
+  /** Whether this CA's signatures can be verified only if they use SHA-384 or SHA-512. */
+  get needsLongDigest(): boolean {
+    return holds(() => needsLongDigest(this.publicKey));
+  }
+
+  /** Says why no certificate that this one has issued can be accepted, if that is for lack of support; otherwise null. */
+  get unsupportedAsIssuer(): string | null {
+    try {
+      const key = unsupportedKey(this.publicKey);
+      return key === null ? this.#unsupportedExtension() : `has ${key}, which kaas does not support`;
+    } catch {
+      return "has a malformed key";
+    }
+  }
+
+  #unsupportedExtension(): string | null {
+    const [type] = [...this.#extensions].find(([type, { isCritical }]) => isCritical && !UNDERSTOOD.includes(type)) ??
+      [];
+    return type === undefined ? null : `has the unsupported extension ${type}`;
+  }
+
+  /** The policies under which the certificate was issued. */
+  get policies(): string[] {
+    const extension = this.#extensions.get(POLICIES);
+    return extension ? membersOf(parseDer(extension.der)).map((policy) => oidOf(membersOf(policy)[0])) : [];
+  }
+
+  /** How many certificates may follow this one before the path needs a policy, and before anyPolicy ceases to count. */
+  get policyLimits(): { readonly explicit: number; readonly any: number } {
+    const [constraints, inhibition] = [POLICY_CONSTRAINTS, INHIBIT_ANY_POLICY]
+      .map((type) => this.#extensions.get(type)).map((one) => one?.isCritical ? parseDer(one.der) : undefined);
+    const explicit = constraints && membersOf(constraints).find((field) => hasTag(field, 0));
+    return { explicit: explicit ? integerOf(explicit) : Infinity, any: inhibition ? integerOf(inhibition) : Infinity };
   }
 
   /** The subject's alternative names. */
@@ -111,11 +174,8 @@ export class Certificate {
     if (!isTrusted && WEAK_SIGNATURES.includes(this.#signatureAlgorithm)) {
       return "has a weak signature; sign it again with openssl x509 -req -sha256";
     }
-    for (const [type, { isCritical }] of this.#extensions) {
-      if (isCritical && !UNDERSTOOD.includes(type)) {
-        return `has the unsupported extension ${type}`;
-      }
-    }
+    const unsupported = this.#unsupportedExtension();
+    if (unsupported !== null) return unsupported;
     const [usage, purposes, constraints] = [KEY_USAGE, EXTENDED_KEY_USAGE, BASIC_CONSTRAINTS]
       .map((type) => this.#extensions.get(type)).map((extension) => extension && parseDer(extension.der));
     if (purposes && !membersOf(purposes).some((purpose) => [PURPOSES[role], PURPOSES.any].includes(oidOf(purpose)))) {
@@ -127,7 +187,7 @@ export class Certificate {
     if (depth === 0) return null;
     const [isCa, pathLength] = constraints ? membersOf(constraints) : [];
     if (!isCa || !hasTag(isCa, "BOOLEAN") || !contentOf(isCa)[0]) return "is not a CA";
-    const maxDepth = pathLength ? parseInt(contentOf(pathLength).toString("hex"), 16) + 1 : Infinity;
+    const maxDepth = pathLength ? integerOf(pathLength) + 1 : Infinity;
     return depth <= maxDepth ? null : "exceeds its path length constraint: too many CAs are below it";
   }
 }
@@ -151,6 +211,7 @@ export function verifiedPath(
 ): Certificate[] {
   const candidates = [...trust.caCerts, ...presented].filter((one) => one.isValidAt(nowMs));
   const path: Certificate[] = [];
+  let checks = 0;
   for (let next: Certificate | undefined = presented[0]; next !== undefined;) {
     const certificate: Certificate = next;
     const isTrusted = isIn(trust.caCerts, certificate);
@@ -167,13 +228,47 @@ export function verifiedPath(
     path.push(certificate);
     if (isTrusted && certificate.issuer === certificate.subject) break;
     next = candidates.find((one) =>
-      (!isTrusted || isIn(trust.caCerts, one)) && !isIn(path, one) && certificate.isSignedBy(one)
+      one.subject === certificate.issuer && !isIn(path, one) &&
+      (isIn(trust.caCerts, one) || (!isTrusted && ++checks <= MAX_UNTRUSTED_CHECKS)) && certificate.isSignedBy(one)
     );
   }
-  if (!isIn(trust.caCerts, path[path.length - 1])) {
+  const last = path[path.length - 1];
+  if (!isIn(trust.caCerts, last)) {
+    const issuers = candidates.filter((one) => one.subject === last.issuer && !isIn(path, one));
+    const unsupported = issuers.find((one) => one.unsupportedAsIssuer !== null);
+    if (unsupported) throw new Error(`certificate ${unsupported.subject} ${unsupported.unsupportedAsIssuer}`);
+    const signature = issuers.map((one) => last.unsupportedSignature(one)).find((text) => text !== null);
+    if (signature) throw new Error(`certificate ${last.subject} ${signature}`);
     throw new Error(`certificate ${presented[0].subject} is not from a trusted CA`);
   }
+  if (lacksRequiredPolicy(path.filter((one) => !isIn(trust.caCerts, one)))) {
+    throw new Error(`certificate ${presented[0].subject} lacks a policy that its CAs require`);
+  }
   return path;
+}
+
+/**
+ * Returns whether a CA requires a policy, and the certificates have none in common (RFC 5280, section 6.1). Mappings of
+ * policies are not followed.
+ * @param path from the leaf, without the trusted certificates, whose policies do not count
+ */
+function lacksRequiredPolicy(path: readonly Certificate[]): boolean {
+  const limits = path.map(({ policyLimits }) => policyLimits);
+  if (!limits.some(({ explicit }, depth) => explicit <= depth)) return false;
+  const lists = path.map(({ policies }, depth) => {
+    const isInhibited = limits.some(({ any }, above) => any < above - depth);
+    return policies.filter((policy) => policy !== ANY_POLICY || !isInhibited);
+  });
+  return !lists.flat().some((policy) => lists.every((list) => list.includes(policy) || list.includes(ANY_POLICY)));
+}
+
+/** The libraries throw for what they cannot parse or verify. */
+function holds(check: () => boolean): boolean {
+  try {
+    return check();
+  } catch {
+    return false;
+  }
 }
 
 /** Returns the certificates of a verified path that come from the trust store. */

@@ -28,6 +28,11 @@ export function contentOf(node: Asn1 | undefined): Buffer {
   return Buffer.from(node.value, "latin1");
 }
 
+/** Returns an integer that is not negative. */
+export function integerOf(node: Asn1): number {
+  return parseInt(contentOf(node).toString("hex"), 16);
+}
+
 /** Returns an object identifier in dotted form. */
 export function oidOf(node: Asn1): string {
   return forge.asn1.derToOid(contentOf(node).toString("latin1"));

@@ -185,17 +185,27 @@ export class ListenerTls {
   }
 
   #trustStore(): Source {
-    const { security } = this;
+    const { security, environment: { logger } } = this;
     const isInline = security.prefers("ssl.truststore.certificates", "ssl.truststore.location");
     return {
       title: "trust store",
       paths: isInline ? [] : [security.get("ssl.truststore.location")!],
-      apply: ([file]) =>
+      apply: ([file]) => {
         this.caCerts = certificatesIn(
           isInline
             ? security.get("ssl.truststore.certificates")!
             : storeAsPem(file, security.get("ssl.truststore.password")),
-        ),
+        );
+        for (const { subject, unsupportedAsIssuer, needsLongDigest } of this.caCerts) {
+          if (unsupportedAsIssuer === null && !needsLongDigest) continue;
+          logger.warn("a CA of the trust store is not fully supported; its clients may be refused", {
+            listener: security.name,
+            problem: `certificate ${subject} ${
+              unsupportedAsIssuer ?? "has a P-521 key, and must not sign with SHA-256"
+            }`,
+          });
+        }
+      },
     };
   }
 
