@@ -107,3 +107,34 @@ Deno.test("~ is the home folder in files, flags, arguments and variables", async
     assert.match(err, /no file \/users\/ann\/a/, args.join(" "));
   }
 });
+
+Deno.test("import-strimzi keeps as text what Kubernetes reads as text", async () => {
+  for (const name of ["e2", "E-1", "2027-01-05", "1:30"]) {
+    const yaml = `apiVersion: kafka.strimzi.io/v1beta2
+kind: KafkaTopic
+metadata:
+  name: ${name}
+spec:
+  topicName: ${name}
+  partitions: 3
+`;
+    const { out, err } = await run(["import-strimzi", "topics.yaml"], { readTextFile: () => Promise.resolve(yaml) });
+    assert.ok(out.includes(`topicName: "${name}"\n  partitions: 3\n`), out + err);
+  }
+});
+
+Deno.test("A command that reaches no broker names the data folder that it may not read", async () => {
+  // Root may read everything, and another broker may have the default port.
+  const { readDir, connect } = Deno;
+  using restoring = new DisposableStack();
+  restoring.defer(() => Object.assign(Deno, { readDir, connect }));
+  Object.assign(Deno, {
+    readDir: () => ({
+      [Symbol.asyncIterator]: () => ({ next: () => Promise.reject(new Deno.errors.PermissionDenied()) }),
+    }),
+    connect: () => Promise.reject(new Deno.errors.ConnectionRefused()),
+  });
+  const { code, out, err } = await run(["health"], { environment: { KAAS_DATA: "/volume" } });
+  assert.notEqual(code, 0);
+  assert.match(out + err, /may not read the data folder \/volume; .*sudo -u kaas/);
+});
