@@ -5,7 +5,7 @@ import { execFileSync } from "node:child_process";
 import { admin } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
-import { BACKUP_FIXTURES, serveFixture } from "./fixture.ts";
+import { BACKUP_FIXTURES, hasErasures, serveFixture } from "./fixture.ts";
 
 for (const { name } of Deno.readDirSync(BACKUP_FIXTURES)) {
   Deno.test(`The backup ${name} is verified, restored, and backed up again`, async () => {
@@ -26,6 +26,7 @@ for (const { name } of Deno.readDirSync(BACKUP_FIXTURES)) {
     assert.equal(await says("consume clicks -g billing"), "3\n4\n");
     assert.equal(await says("consume prices -f %o:%k=%v,"), "1:edam=2,2:brie=3,3:feta=4,");
     if (name !== "0.1.0.tar.gz") assert.equal(await says("consume late"), "4\n");
+    if (hasErasures(name)) assert.equal(await says("consume secrets"), "before\nafter\n");
     await pay("later", "commit");
     await until(async () => await says("consume payments") === "committed\nlater\n", "the committed payments");
     await says("backup run");

@@ -64,3 +64,8 @@ export async function serveFixture(
     [Symbol.asyncDispose]: broker.stop,
   };
 }
+
+/** Whether the fixture of this file name has an erased record, in the topic `secrets`. */
+export function hasErasures(name: string): boolean {
+  return name.localeCompare("0.9", "en", { numeric: true }) > 0;
+}

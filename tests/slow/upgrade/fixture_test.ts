@@ -6,7 +6,7 @@ import { globSync } from "node:fs";
 import { startBroker, until } from "../../support/processes/broker_process.ts";
 import { run } from "../../support/processes/command_line.ts";
 import { withFolder } from "../../support/volumes/temporary_folder.ts";
-import { FIXTURES, serveFixture } from "./fixture.ts";
+import { FIXTURES, hasErasures, serveFixture } from "./fixture.ts";
 
 for (const { name } of Deno.readDirSync(FIXTURES)) {
   Deno.test(
@@ -34,6 +34,10 @@ for (const { name } of Deno.readDirSync(FIXTURES)) {
         if (name !== "0.1.0.tar.gz") {
           assert.match(await says("schemas show notes-value"), /"string"/);
           assert.equal(await says("consume wide"), "x\n".repeat(100));
+        }
+        if (hasErasures(name)) {
+          await says("topics clone secrets former --snapshot before");
+          for (const topic of ["secrets", "former"]) assert.equal(await says(`consume ${topic}`), "before\nafter\n");
         }
         assert.doesNotMatch(broker.logs(), /damaged|corrupt/i);
       }),

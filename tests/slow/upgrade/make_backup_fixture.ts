@@ -27,6 +27,8 @@ await withFolder(async (folder) => {
     await Deno.writeTextFile(`${folder}/input`, record);
     for (const topic of ["clicks", "prices"]) await says(`produce ${topic} -K: ${folder}/input`);
   }
+  await Deno.writeTextFile(`${folder}/secrets`, "before\npassword\nafter");
+  await says(`produce secrets ${folder}/secrets`);
   await says("consume clicks -g billing -n 2");
   await says("backup run");
   await until(() => pathsIn(`${folder}/data/clicks`, /\.remote$/).length === 3, "tiering");
@@ -35,6 +37,7 @@ await withFolder(async (folder) => {
   await pay("open", "commit", async () => {
     await says("backup run");
     await says(`produce late -K: ${folder}/input`);
+    await says("erase secrets:0 --offset 1 --yes");
     await archived(served.broker);
     await Deno.mkdir(BACKUP_FIXTURES, { recursive: true });
     execFileSync("tar", ["-czf", `${BACKUP_FIXTURES}/${version}.tar.gz`, "-C", folder, "store"]);

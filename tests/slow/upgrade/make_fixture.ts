@@ -12,19 +12,21 @@ await withFolder(async (folder) => {
   const { broker, says, pay } = served;
   const withFile = (line: string, text: string) =>
     Deno.writeTextFile(`${folder}/input`, text).then(() => says(`${line} ${folder}/input`));
-  await says("topics create orders payments gone --config max.message.bytes=77777");
+  await says("topics create orders payments gone secrets --config max.message.bytes=77777");
   await says("topics create prices --partitions 2 --config cleanup.policy=compact");
   for (const codec of ["none", "gzip", "snappy", "lz4", "zstd"]) {
     await withFile(`produce orders -k k -H a=b -z ${codec}`, codec);
   }
   await withFile("produce prices -p 1 -K:", "edam:3");
   await withFile("produce gone", "back");
+  await withFile("produce secrets", "before\npassword\nafter");
   await pay("aborted", "abort");
   await pay("committed", "commit");
   await says("consume orders -g billing -n 4");
   await says("consume orders --share-group workers -n 3");
   await says("snapshots create before");
   await says("delete-records --topic orders --before-offset 1 --yes");
+  await says("erase secrets:0 --offset 1 --yes");
   await says("topics delete gone --yes");
   await withFile("users create alice --consume prices --password-file", PASSWORD);
   await says("quotas alter --user alice --set producer_byte_rate=12345");
