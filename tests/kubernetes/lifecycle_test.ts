@@ -361,7 +361,9 @@ async function makeMistakes({ kube }: World): Promise<void> {
 
   await kube.kubectl(["set", "env", `sts/${NAME}-broker`, "ADDED=1", "POD_NAME=changed"]);
   const reverted = await objectWhen(kube, statefulSets, `${NAME}-broker`, (set) => !("ADDED" in commandOf(set).env));
-  assert.deepEqual(commandOf(reverted), commandOf(before));
+  // The spec no longer has a memory limit.
+  const { KAFKA_MEMORY_LIMIT_BYTES: _, ...env } = commandOf(before).env;
+  assert.deepEqual(commandOf(reverted), { ...commandOf(before), env });
   assert.match((await change(kube, deepTypo, "Ready", "InvalidSpec")).message, deepReason);
   await change(kube, clean);
 }

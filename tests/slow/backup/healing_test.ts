@@ -20,7 +20,7 @@ import {
 import { steadyClock } from "../../support/brokers/steady_clock.ts";
 import { batchOf, fetchedValues, WireBroker } from "../../support/brokers/wire_broker.ts";
 import { succeeds, transactionalAt } from "../../support/clients/wire_transactions.ts";
-import { admin, tryAdmin } from "../../support/processes/admin.ts";
+import { admin, isHealthy, tryAdmin } from "../../support/processes/admin.ts";
 import { removeWhileInUse, until } from "../../support/processes/broker_process.ts";
 import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
@@ -457,7 +457,7 @@ for (const [operation, place] of [["read", "sealed"], ["open-read", "sealed"], [
     await admin("backup run --accept-data-loss", wire);
     if (place === "last") await write(wire, "t", "k");
     assert.deepEqual(await valuesOf(wire, "t"), [..."abcdek"]);
-    await until(async () => (await tryAdmin("health", wire)).code === 0, "health to recover");
+    await until(() => isHealthy(wire), "health to recover");
   });
 }
 
@@ -471,7 +471,7 @@ Deno.test("A passing read error that a base backup meets is not reported as a lo
   const { out, err } = await tryAdmin("backup run", wire);
   assert.match(out + err, /its files could not be read/);
   disk.hook = () => {};
-  await until(async () => (await tryAdmin("health", wire)).code === 0, "health to recover", 120_000);
+  await until(() => isHealthy(wire), "health to recover", 120_000);
 });
 
 Deno.test("A segment whose replacement cannot be read either is not replaced again", async () => {

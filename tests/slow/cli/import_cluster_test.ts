@@ -504,7 +504,7 @@ importTest("import-kafka --follow reserves the topic's name, and drops records t
   await assertRefused(/a_b is being imported/, "topics create a_b", target);
   assert.deepEqual(await topicsAt(target.port), []);
 
-  await admin("configs alter --topic a.b --delete min.compaction.lag.ms", source);
+  await admin("configs alter --topic a.b --delete min.compaction.lag.ms --yes", source);
   await until(() => copyFiles(target.folder, /\.log$/).length < 10, "the copy to shrink");
   await imported(ends);
   assert.match((await contentOf(target.port, "a.b"))[0].committed.at(-1)!, /^19 .*k=19/);

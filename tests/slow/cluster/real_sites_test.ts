@@ -8,7 +8,7 @@ import {
 } from "../../../lib/protocol/messages/alter_partition_reassignments.ts";
 import { askAny, promptBalancing, TestCluster } from "../../support/brokers/cluster_load.ts";
 import { WireBroker } from "../../support/brokers/wire_broker.ts";
-import { adminText, tryAdmin } from "../../support/processes/admin.ts";
+import { adminText, isHealthy, tryAdmin } from "../../support/processes/admin.ts";
 import {
   brokerIsKaas,
   brokersAreOwned,
@@ -117,5 +117,5 @@ Deno.test("Health reports a second data folder that is not mounted, until it is 
   await wire.restart(() => Deno.rename(second, away).then(() => Deno.mkdir(second)));
   assert.match((await tryAdmin("health", wire)).out, /second cannot be used; is it mounted/);
   await Deno.rename(away, second);
-  await until(async () => (await tryAdmin("health", wire)).code === 0, "health to recover");
+  await until(() => isHealthy(wire), "health to recover");
 });

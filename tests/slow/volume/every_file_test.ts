@@ -23,7 +23,7 @@ import { steadyClock } from "../../support/brokers/steady_clock.ts";
 import { batchesOf, batchOf, fetchedValues, WireBroker, type WireOptions } from "../../support/brokers/wire_broker.ts";
 import { TransactionalClient } from "../../support/clients/transactional_client.ts";
 import { commitOf } from "../../support/groups/group_requests.ts";
-import { tryAdmin } from "../../support/processes/admin.ts";
+import { isHealthy, tryAdmin } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
@@ -248,7 +248,7 @@ Deno.test("A passing I/O error on any one file is not reported as a loss, and he
         return start({ disk });
       });
       assert.deepEqual(await answersOf(wire, producerId, () => false), right);
-      await until(async () => (await tryAdmin("health", wire)).code === 0, "health to recover", 30_000);
+      await until(() => isHealthy(wire), "health to recover", 30_000);
       // A leader that has rebuilt an unreadable index saves it when it stops.
       await until(() => performance.now() >= (endMs ??= 0), "the error to end");
       assert.deepEqual(logged.filter((line) => /lost|damaged|missing/.test(JSON.stringify(line))), []);

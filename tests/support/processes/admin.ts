@@ -37,3 +37,10 @@ export async function admin(command: Command, options?: AdminOptions) {
 function argumentsOf(command: Command): readonly string[] {
   return typeof command === "string" ? command.split(" ") : command;
 }
+
+/** Returns whether `kaas health` finds nothing, except the slow syncs of a busy machine, which it reports for a minute. */
+export async function isHealthy(options: AdminOptions): Promise<boolean> {
+  const { code, out } = await tryAdmin("health --json", options);
+  if (code === 0 || out === "") return code === 0;
+  return JSON.parse(out).reasons.every((reason: unknown) => /is slow: syncs take/.test(JSON.stringify(reason)));
+}

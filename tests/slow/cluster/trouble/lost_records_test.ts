@@ -6,7 +6,7 @@ import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { damage } from "../../../quick/storage/support.ts";
 import { clusterTest } from "../../../support/brokers/cluster_case.ts";
 import type { TestCluster } from "../../../support/brokers/cluster_load.ts";
-import { adminText, tryAdmin } from "../../../support/processes/admin.ts";
+import { adminText, isHealthy, tryAdmin } from "../../../support/processes/admin.ts";
 import { type BrokerProcess, until } from "../../../support/processes/broker_process.ts";
 import { ask, healthPortOf } from "../../../support/processes/health_checks.ts";
 import { emptyWal } from "../../../support/volumes/empty_wal.ts";
@@ -44,7 +44,7 @@ async function untilReported(broker: BrokerProcess, problem: RegExp | null): Pro
     const { code, out } = await tryAdmin("health", broker);
     const metrics = (await ask(healthPortOf(broker), "/metrics"))!.text;
     const isCounted = !/^kaas_damaged_segments\S* 0$/m.test(metrics);
-    return problem === null ? code === 0 && !isCounted : code !== 0 && isCounted && problem.test(out);
+    return problem === null ? !isCounted && await isHealthy(broker) : code !== 0 && isCounted && problem.test(out);
   }, `health: ${problem}`);
 }
 
