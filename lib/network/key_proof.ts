@@ -1,6 +1,6 @@
 /**
- * Checks that a TLS peer has the key of its certificate. Deno 2.9.6 skips that check for X.509 version 1, which the
- * usual `openssl x509 -req` produces. In TLS 1.2, the peer's signature and all that it covers travel in the clear
+ * Checks that a TLS peer has the key of its certificate. Older Denos, such as 2.9.6, skip that check for X.509 version 1,
+ * which the usual `openssl x509 -req` produces. In TLS 1.2, the peer's signature and all that it covers travel in the clear
  * (RFC 5246, sections 7.4.3 and 7.4.8), so kaas verifies the signature itself. In TLS 1.3 it cannot.
  */
 

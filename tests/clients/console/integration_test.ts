@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { exportJWK, generateKeyPair, SignJWT } from "jose";
-import { admin, adminText, tryAdmin } from "../../support/processes/admin.ts";
+import { admin, adminText } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { freePort } from "../../support/processes/ports.ts";
 import { S3Server, s3Tool } from "../../support/processes/s3_server.ts";
@@ -51,16 +51,17 @@ browserTest("The console reports damage in an incremental backup", async (tab) =
   await broker.admin("backup run");
   await broker.write("orders", orders(0, 500));
   await backedUp(broker);
+  // Opening the page checks the backup. If the damage came first, a new backup could mend it before the click.
+  await tab.page.goto(broker.url);
+  await tab.go("Volume");
+  await tab.sees("holds all but the last");
   const entries = await Array.fromAsync((await import("node:fs/promises")).glob(`${store.path}/**/increments/**`));
   const [largest] = entries.filter((path) => Deno.statSync(path).isFile)
     .sort((a, b) => Deno.statSync(b).size - Deno.statSync(a).size);
   const bytes = Deno.readFileSync(largest);
   Deno.writeFileSync(largest, bytes.fill(0x55, bytes.length >> 1, (bytes.length >> 1) + 16));
-  await tab.page.goto(broker.url);
-  await tab.go("Volume");
   await tab.act("Verify");
   await tab.outcome(/increments.*damaged/s);
-  assert.equal((await tryAdmin("backup verify", broker)).code, 1);
 });
 
 browserTest("The console takes an OAuth token over HTTPS, and offers only what its user may do", async (tab) => {

@@ -80,7 +80,8 @@ securityTest(
           assert.deepEqual(await visit([listener, listener], name, key, true), { served: false, resumed: false });
         }
       }
-      await broker.logged(/does not have the key of certificate CN=curve/);
+      // The second text is that of Deno 2.9.10, which notices the wrong key before kaas does.
+      await broker.logged(/does not have the key of certificate CN=curve|unable to verify the first certificate/);
     });
     await t.step(
       "a TLS 1.3-only client connects at its second attempt, and a stolen certificate is still rejected",
@@ -114,7 +115,7 @@ securityTest(
         await until(() => Deno.connect({ port }).then((one) => (one.close(), true), () => false), "openssl to listen");
         const connecting = connectToBroker("127.0.0.1", port, [], new AbortController().signal);
         if (key === "real") (await connecting).socket.close();
-        else await assert.rejects(connecting, /its key was not proved/);
+        else await assert.rejects(connecting, /its key was not proved|unable to verify the first certificate/);
       }
     });
   },

@@ -52,8 +52,10 @@ Deno.test("kaas clients names the flooder, its throttling, and only the topics t
       await once.append("calm", batchOf(["y"]));
       await reader.fetch("calm", 0);
     });
-    const all = await eventually("clients", wire, (all) => all[2]?.bytesInPerSecond > 0 && all[0].topics.length > 0);
-    const { bytesInPerSecond, bytesOutPerSecond, ...first } = all[0];
+    // The first rates may cover little more than the handshake.
+    const isFlooding = (one) => one.topics.length > 0 && one.bytesInPerSecond > 100 * one.bytesOutPerSecond;
+    const all = await eventually("clients", wire, (all) => all[2]?.bytesInPerSecond > 0 && isFlooding(all[0]));
+    const { bytesInPerSecond: _in, bytesOutPerSecond: _out, ...first } = all[0];
     assert.deepEqual(first, {
       user: "ANONYMOUS",
       clientId: "flooder\x1b[2J",
@@ -63,7 +65,6 @@ Deno.test("kaas clients names the flooder, its throttling, and only the topics t
       throttleMs: 0,
       topics: ["hot"],
     });
-    assert.ok(bytesInPerSecond > 100 * bytesOutPerSecond);
     assert.equal(all.filter(({ clientId }) => clientId === "cron").length, 1);
     assert.match(await adminText("clients", wire), /^USER.*\nANONYMOUS +flooder\\u001b\[2J .* hot\n/);
 
