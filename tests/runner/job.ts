@@ -12,7 +12,7 @@ export interface Job {
   readonly isBackground: boolean;
   /** Whether a test fails if it leaves a file, socket or timer open. */
   readonly checksLeaks?: boolean;
-  /** Runs only the tests whose names contain this text, unless the command line has a filter of its own. */
+  /** Runs only the tests whose names contain this text or `/pattern/`, unless the command line has a filter of its own. */
   readonly filter?: string;
   /** After this time, the job and all its processes are killed. */
   readonly limitMinutes: number;

@@ -1,7 +1,7 @@
 /** Which test files each task runs, with which seeds, and in which order. CONTRIBUTING.md describes the suites. */
 
 import { importsOf, readSource, sourceFiles } from "../support/source/source_files.ts";
-import { CI_FILES, LONG_JOBS } from "./durations.ts";
+import { CI_FILES, CI_FILTERS, LONG_JOBS } from "./durations.ts";
 import type { Job } from "./job.ts";
 
 export type Tier = "quick" | "ci" | "full" | "release" | "soak";
@@ -59,7 +59,9 @@ export function planJobs(tier: Tier, paths: readonly string[] = []): Job[] {
     return paths.length > 0 ? paths.some((path) => isUnder(file, path)) : isIn(tier, file);
   };
   // The longest start first, so that no long file runs alone at the end.
-  return files.filter(isChosen).sort((a, b) => secondsOf(b) - secondsOf(a)).flatMap((file) => jobsOf(tier, file));
+  return files.filter(isChosen).sort((a, b) => secondsOf(tier, b) - secondsOf(tier, a)).flatMap((file) =>
+    jobsOf(tier, file)
+  );
 }
 
 /** Groups the jobs that share a process, in the order of each group's first job. */
@@ -112,8 +114,9 @@ function jobsOf(tier: Tier, file: string): Job[] {
   if (file === ALL_OF_APACHE_KAFKA) return [{ ...job({ KAAS_TEST_CLIENTS: "required" }), limitMinutes: 12 * 60 }];
   switch (tier) {
     case "quick":
-    case "ci":
       return [job()];
+    case "ci":
+      return [{ ...job(), filter: CI_FILTERS[file] }];
     case "full":
       return SECOND_ROUND.includes(file) ? [job({ KAAS_TEST_ROUNDS: "1" }), job()] : [job()];
     case "release":
@@ -142,8 +145,9 @@ function imports(file: string, module: string): boolean {
   return reached.has(module);
 }
 
-function secondsOf(file: string): number {
-  return CI_FILES[file] ?? Object.entries(LONG_JOBS).find(([path]) => isUnder(file, path))?.[1] ?? 0;
+function secondsOf(tier: Tier, file: string): number {
+  const whole = Object.entries(LONG_JOBS).find(([path]) => isUnder(file, path))?.[1];
+  return (tier === "ci" ? CI_FILES[file] ?? whole : whole ?? CI_FILES[file]) ?? 0;
 }
 
 function isUnder(file: string, path: string): boolean {

@@ -154,6 +154,15 @@ Deno.test("test:ci runs exactly the listed files, which are part of test:full an
   assert.ok(filesOf("ci").isSubsetOf(filesOf("full").difference(filesOf("quick"))));
 });
 
+Deno.test("CI runs a test of each promise", () => {
+  const run = [...filesOf("quick", "ci")];
+  const rows = [...readSource("docs/concepts/guarantees.md").matchAll(/^\| (\d+) \| (`tests.*)/gm)];
+  const isRun = (paths: string) =>
+    paths.match(/tests\/[^`]+/g)!.some((path) => run.some((file) => file.startsWith(path)));
+  assert.ok(rows.length > 20);
+  assert.deepEqual(rows.filter(([, , paths]) => !isRun(paths)).map(([, promise]) => promise), []);
+});
+
 Deno.test("test:release repeats only the tests of test:full that have a full size, and each such file has one", () => {
   const full = filesOf("full");
   for (const { file, filter } of planJobs("release")) {

@@ -141,6 +141,34 @@ async function requestsOfSwitch(): Promise<string[]> {
 
 const isWrite = (request: string) => / (link|rename) /.test(request);
 
+/** Interrupts a promotion at each of these requests in turn. Adds what its sequel has said to `outcomes`. */
+async function interruptAt(
+  requests: readonly string[],
+  fault: Parameters<Pair["promote"]>[0],
+  sequel: Parameters<Pair["settle"]>[0],
+  outcomes = new Set<string>(),
+): Promise<void> {
+  await using pair = await new Pair(SPEED).begin();
+  for (const at of requests) {
+    try {
+      const first = await pair.promote(fault, at);
+      const inFlight = pair.send();
+      const { code, report } = first.report ? { code: undefined, report: first.report } : await pair.settle(sequel);
+      if (report) assert.equal(report.isLossless, true);
+      if (first.hasFailed) outcomes.add(`${sequel} ${code} ${report === undefined}`);
+      await pair.assertOneServes(report !== undefined, inFlight);
+    } catch (cause) {
+      throw new Error(`${at}: ${cause}`, { cause });
+    }
+  }
+}
+
+Deno.test("Exactly one site serves after a promote that is killed at any write is cancelled", async () => {
+  const writes = (await requestsOfSwitch()).filter(isWrite);
+  assert.ok(writes.length > 2);
+  await interruptAt(writes, "killed", "cancelled");
+});
+
 Deno.test(sized("Exactly one site serves after an interrupted promote is cancelled or repeated"), async (t) => {
   const all = await requestsOfSwitch();
   // Below the full size, the first read after a write stands for all reads up to the next write.
@@ -149,23 +177,7 @@ Deno.test(sized("Exactly one site serves after an interrupted promote is cancell
   for (const fault of ["killed", "answer lost", "cut off"] as const) {
     for (const sequel of ["cancelled", "repeated"] as const) {
       if (!isFullSize && sequel !== (fault === "killed" ? "repeated" : "cancelled")) continue;
-      await t.step(`${fault}, and then ${sequel}`, async () => {
-        await using pair = await new Pair(SPEED).begin();
-        for (const at of requests) {
-          try {
-            const first = await pair.promote(fault, at);
-            const inFlight = pair.send();
-            const { code, report } = first.report
-              ? { code: undefined, report: first.report }
-              : await pair.settle(sequel);
-            if (report) assert.equal(report.isLossless, true);
-            if (first.hasFailed) outcomes.add(`${sequel} ${code} ${report === undefined}`);
-            await pair.assertOneServes(report !== undefined, inFlight);
-          } catch (cause) {
-            throw new Error(`${at}: ${cause}`, { cause });
-          }
-        }
-      });
+      await t.step(`${fault}, and then ${sequel}`, () => interruptAt(requests, fault, sequel, outcomes));
     }
   }
   for (const outcome of ["cancelled 0 true", "cancelled 1 false", "repeated 0 false"]) {

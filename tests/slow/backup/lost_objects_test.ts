@@ -249,6 +249,16 @@ async function checkSwitch(history: History, damage: () => void): Promise<void> 
   await history.assertServes(standby, EVERYTHING);
 }
 
+Deno.test("With an object of each kind missing, the commands report what restore recovers", async () => {
+  await using history = await new History(SPEED).make();
+  const kinds = [/\/backups\/.*json$/, /\/data\//, /\/increments\//, /promotions\/.*done$/];
+  for (const path of kinds.map((kind) => history.objects(kind).at(-1)!)) {
+    history.reset();
+    FAULTS.missing(path);
+    await checkCommands(history, path);
+  }
+});
+
 Deno.test(
   sized("With any one object lost or damaged, no command reports more as restorable than restore recovers"),
   async (t) => {

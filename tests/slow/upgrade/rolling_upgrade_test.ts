@@ -7,7 +7,7 @@ import { Cluster, longSessions } from "../../support/brokers/cluster_load.ts";
 import { KeyedLoad } from "../../support/brokers/keyed_load.ts";
 import { adminText } from "../../support/processes/admin.ts";
 import { type BrokerProcess, startBroker } from "../../support/processes/broker_process.ts";
-import { isAvailable, succeeds } from "../../support/processes/programs.ts";
+import { succeeds } from "../../support/processes/programs.ts";
 import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 const PREVIOUS_RELEASE = "a485db8a";
@@ -18,8 +18,9 @@ const OLDER_RELEASES = [
 /** Enough partitions for each of three brokers to use its WAL. */
 const PARTITIONS = 60;
 
+/** A shallow clone or an archive lacks the earlier releases, and no installation can add them. */
 function lacks(commit: string): boolean {
-  return !isAvailable(`the commit ${commit}`, succeeds("git", "cat-file", "-e", commit));
+  return !succeeds("git", "cat-file", "-e", commit);
 }
 
 function formatOf(dataFolder: string): number {
