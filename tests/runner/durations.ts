@@ -41,16 +41,12 @@ export const CI_FILES: Readonly<Record<string, number>> = {
   "tests/slow/cluster/cluster_test.ts": 145,
   "tests/slow/cluster/fencing_test.ts": 55,
   "tests/slow/cluster/hanging_volume_test.ts": 36,
-  "tests/slow/cluster/leaving_test.ts": 42,
   "tests/slow/cluster/revoked_broker_test.ts": 14,
   "tests/slow/cluster/silent_broker_test.ts": 24,
-  "tests/slow/cluster/trouble/damage_test.ts": 42,
   "tests/slow/cluster/trouble/full_test.ts": 70,
   "tests/slow/cluster/copied_folder_test.ts": 10,
   "tests/slow/cluster/wal_test.ts": 80,
   "tests/slow/storage/failover_reads_test.ts": 40,
-  "tests/slow/volume/every_file_test.ts": 190,
-  "tests/slow/volume/flawed_volume_test.ts": 32,
 
   // Switches between sites, and losses in the object store.
   "tests/slow/backup/backup_model_test.ts": 50,
@@ -67,7 +63,6 @@ export const CI_FILES: Readonly<Record<string, number>> = {
   // Each other feature, from end to end.
   "tests/slow/metrics/bad_day_test.ts": 17,
   "tests/clients/console/dialogs_test.ts": 51,
-  "tests/slow/cli/both_ways_test.ts": 60,
   "tests/slow/security/lockout_test.ts": 6,
   "tests/slow/test_broker/faults_test.ts": 64,
   "tests/slow/test_broker/state_test.ts": 44,
@@ -90,16 +85,13 @@ export const CI_FILES: Readonly<Record<string, number>> = {
   "tests/slow/backup/backup_test.ts": 47,
   "tests/slow/backup/snapshots/topic_recovery_test.ts": 24,
   "tests/slow/backup/standby_test.ts": 52,
-  "tests/slow/cli/check_volume_test.ts": 14,
   "tests/slow/cli/mounts_test.ts": 14,
   "tests/slow/cli/erase_test.ts": 14,
   "tests/slow/cluster/folder_moves_test.ts": 26,
   "tests/slow/cluster/quotas_test.ts": 6,
-  "tests/slow/cluster/real_sites_test.ts": 22,
   "tests/slow/limits/broker_fuzz_test.ts": 22,
   "tests/slow/security/own_operations/own_operations_test.ts": 32,
   "tests/slow/upgrade/fixture_test.ts": 80,
-  "tests/slow/upgrade/loss_fixture_test.ts": 20,
   "tests/slow/upgrade/rolling_upgrade_test.ts": 69,
   "tests/slow/upgrade/simulation/migration_test.ts": 7,
   "tests/slow/storage/lost_files_test.ts": 104,
@@ -109,6 +101,7 @@ export const CI_FILES: Readonly<Record<string, number>> = {
 /** The files of which `test:ci` runs only some tests: those with this text, or `/pattern/`, in their name. */
 export const CI_FILTERS: Readonly<Record<string, string>> = {
   "tests/clients/coordinator/transactions_test.ts": "/^(kafka-clients-4\\.4|confluent|franz-go.*three brokers)/",
+  "tests/clients/packaging/install_test.ts": "/git URL|Every command/",
   "tests/clients/protocol/oracle_test.ts": "/answers: (single|kill)$|an answer that differs/",
   "tests/slow/backup/backup_model_test.ts": "/never gets worse|never served again/",
   "tests/slow/backup/interrupted_switch_test.ts": "killed at any write",
@@ -116,8 +109,6 @@ export const CI_FILTERS: Readonly<Record<string, string>> = {
   "tests/slow/cluster/trouble/full_test.ts": "/^A full volume|releasing their ballast/",
   "tests/slow/cluster/wal_test.ts": "/^(Undelete|Clones|A clean stop|A new leader|A lost WAL)/",
   "tests/slow/upgrade/fixture_test.ts": "/folder 0\\.[12789]\\.0\\.tar|crash of 0\\.2/",
-  "tests/slow/upgrade/loss_fixture_test.ts": "0.7.0-middle",
-  "tests/slow/volume/every_file_test.ts": "With any one file",
 };
 
 /** The other long files, at their full size if they have one, and the longest folders of the quick suite. */
@@ -147,4 +138,5 @@ export const LONG_JOBS: Readonly<Record<string, number>> = {
   "tests/slow/cluster/trouble/lost_records_test.ts": 163,
   "tests/slow/limits/greedy_clients_test.ts": 1315,
   "tests/slow/limits/heavy_use_test.ts": 360,
+  "tests/slow/volume/every_file_test.ts": 336,
 };

@@ -124,7 +124,8 @@ siteTest("A failover after large batches reads only the budget, also in two cras
 siteTest("A failover after small keyed batches reads only the budget and the write-ahead log", 200, async (site) => {
   await site.write({ totalBytes: 500 * MB, batchBytes: 2000, perStep: 10 });
   assert.ok(site.broker.wals.current.values().some(({ sizeBytes }) => sizeBytes > 0));
-  assertAtMost(await site.failOver(), SCAN_BUDGET_BYTES + 2.25 * WAL_LIMITS.minSetBytes);
+  // If the crash comes just after a new set has begun, the successor reads about three and a half sets' worth.
+  assertAtMost(await site.failOver(), SCAN_BUDGET_BYTES + 3.75 * WAL_LIMITS.minSetBytes);
 });
 
 siteTest("A failover of a quiet broker reads no records", 50, async (site) => {

@@ -108,6 +108,7 @@ Deno.test("A member that has outlived its group is told to join again", async ()
   };
   for (const [api, more] of Object.entries(APIS)) {
     const beat = async () => (await client.call(api, { ...fields, ...more })).errorCode;
+    await until(async () => await beat() !== ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, "the coordinator");
     assert.equal(await beat(), ErrorCode.UNKNOWN_MEMBER_ID, api);
     await kaas.call("addFault", { api, error: "GROUP_ID_NOT_FOUND" });
     assert.equal(await beat(), ErrorCode.GROUP_ID_NOT_FOUND, api);

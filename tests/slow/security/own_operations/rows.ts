@@ -182,7 +182,10 @@ export const CONSOLE_ROWS: Readonly<Record<keyof Operations, readonly Row[]>> = 
     { input: { kind: "topic", name: "new", setting: "retention.ms", value: "-1" }, writes: [WRITE.settings("new")] },
     { input: { kind: "broker", name: "", setting: "log.retention.ms", value: "-1" }, writes: [WRITE.brokerSettings()] },
   ],
-  produce: [{ input: { topic: "new", key: null, value: "v", headers: [] }, writes: [WRITE.records("new")] }],
+  produce: [{
+    input: { topic: "new", partition: 0, key: null, value: "v", headers: [] },
+    writes: [WRITE.records("new")],
+  }],
   message: [{ input: { ...orders, partition: 0, offset: 0 }, reads: [READ.records("orders")] }],
   search: [{
     input: { ...orders, partition: null, from: "oldest", at: 0, filterIn: "anywhere", filter: "", limit: 1 },
