@@ -151,7 +151,9 @@ async function clientFiles(options: UserOptions, session: Session, user: string,
   const { settings } = session;
   const protocol = settings["security.protocol"]!;
   if (!protocol.startsWith("SASL")) {
-    throw new CommandFailure("--client-file: connect to a listener that asks for a password");
+    throw new CommandFailure(
+      "--client-file: connect to a listener that asks for a password, such as with --command-config admin.properties",
+    );
   }
   const { trustedCertificates } = await import("../../../lib/security/tls/client_tls.ts");
   const caCerts = (await trustedCertificates(settings)).map(({ pem }) => pem).join("");

@@ -207,8 +207,11 @@ function rulesOf(client: ClusterClient, before: Limits, after: Limits): Rule[] {
     },
     after.bytes < before.bytes && {
       text: RECORDS.beyond(after.bytes),
-      // Brokers report only the bytes on the volume.
-      count: async (spans) => before.isTiered ? null : await countBeyond(client, spans, after.bytes),
+      // Brokers report only the bytes on the volume. After a restore, any topic may have others in the object store.
+      async count(spans) {
+        const hasRemote = before.isTiered || await countBefore(client, spans, EARLIEST_LOCAL) > 0;
+        return hasRemote ? null : await countBeyond(client, spans, after.bytes);
+      },
     },
     Math.min(compaction.formerValueMs, compaction.tombstoneMs) < Infinity && {
       text: RECORDS.outdated,
