@@ -1,9 +1,9 @@
 /** What a change destroys while a restored cluster still has its records only in the object store. */
 
 import { backupTest } from "../../support/backup/backup_case.ts";
-import { write } from "../../support/backup/support.ts";
+import { assertRefused, write } from "../../support/backup/support.ts";
 import { WireBroker } from "../../support/brokers/wire_broker.ts";
-import { admin, assertRefused } from "../../support/processes/admin.ts";
+import { admin } from "../../support/processes/admin.ts";
 import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 backupTest(
