@@ -30,6 +30,7 @@ export const skippedOfKafkaGo: Readonly<Record<string, string>> = {
   "TestClientTxnOffsetCommit": "it skips itself from Kafka 3 on",
   "TestConn/test_delete_topics": createdAgain,
   "TestConn/test_delete_topics_with_an_invalid_topic": createdAgain,
+  "TestCommitLoopImmediateFlushOnGenerationEnd": "it uses no broker, and races with its own goroutine",
   "TestConn/nettest": "kafka-go's own CI leaves it out, because its deadlines make it fail with Kafka too",
   "TestConsumerGroupWithMissingTopic": "it always skips itself",
   "TestReadTruncatedMessages": "it always skips itself",
