@@ -37,7 +37,7 @@ export const processStreams: Streams = {
   async write(bytes) {
     try {
       // A file waits for no reader, so it is not worth a trip to another thread.
-      const method = outIsFile() ? "writeSync" : "write";
+      const method = outKind() === "file" ? "writeSync" : "write";
       for (let at = 0; at < bytes.length;) at += await Deno.stdout[method](bytes.subarray(at));
       return true;
     } catch (error) {
@@ -45,14 +45,21 @@ export const processStreams: Streams = {
       throw new CommandFailure(`cannot write the output: ${errorText(error)}`);
     }
   },
-  outIsFile,
-  outIsPipe: () => fstatSync(1).isFIFO(),
+  outIsFile: () => outKind() === "file",
+  outIsPipe: () => outKind() === "pipe",
 };
 
-let isOutFile: boolean | undefined;
+let knownOutKind: "file" | "pipe" | "device" | undefined;
 
-function outIsFile(): boolean {
-  return isOutFile ??= fstatSync(1).isFile();
+function outKind(): NonNullable<typeof knownOutKind> {
+  if (knownOutKind !== undefined) return knownOutKind;
+  try {
+    const stats = fstatSync(1);
+    return knownOutKind = stats.isFile() ? "file" : stats.isFIFO() ? "pipe" : "device";
+  } catch {
+    // On Windows, Deno's fstat works only for files.
+    return knownOutKind = Deno.stdout.isTerminal() ? "device" : "pipe";
+  }
 }
 
 async function* chunksOf(path: string): AsyncGenerator<Uint8Array> {

@@ -19,6 +19,7 @@ const faults: Readonly<Record<string, string>> = {
   "A successor that is paused at any call truncates no record that a later one has served": REMOVAL,
   // One broker still waits for the other's lock file when the test removes their folder.
   "deletes nothing that the first keeps": REMOVAL,
+  "A broker with a short retention deletes nothing that a second one keeps by default": REMOVAL,
   "A second broker deletes nothing that a dynamic setting of the first alone keeps": REMOVAL,
   "A shorter retention takes effect when the last broker restarts with it": REMOVAL,
   "backup.url=none beside a broker that makes backups is reported, and remembered only when all have it": REMOVAL,
