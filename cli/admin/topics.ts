@@ -88,7 +88,7 @@ function recoveryCommands(context: CommandContext) {
         "--backup <ID>",
         "with --from: use this base backup; with --to-datetime, also the incremental backups up to that time",
       )
-      .option(ACCEPT_DATA_LOSS, "with --from: continue without the records that the command has reported as lost")
+      .option(ACCEPT_DATA_LOSS, "continue without the records that the command has reported as lost")
       .option("--config <NAME=VALUE>", "override one of the topic's former settings (repeatable)", collect);
   return [
     withClusterOptions(new Command("deleted").description("List the deleted topics that can be undeleted."))

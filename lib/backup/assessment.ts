@@ -315,7 +315,7 @@ class Search {
       ...scope,
       suspects,
       untilMs: timeMs,
-      topic: timeMs === undefined ? topic : undefined,
+      hasTopic: timeMs === undefined && topic !== undefined ? ({ name }) => name === topic : undefined,
       last: id !== undefined && timeMs === undefined ? 0 : later?.chain?.after,
       expected: this.#expected?.increment,
     });

@@ -6,6 +6,7 @@
 import { ACCEPT_DATA_LOSS } from "../base/advice.ts";
 import { Mutex } from "../base/async/mutex.ts";
 import type { DataFolders } from "../cluster/topics/data_folders.ts";
+import { ErasureList } from "../cluster/topics/erasure_list.ts";
 import type { TopicIdentity } from "../cluster/topics/topic_files.ts";
 import type { FolderTopicStore } from "../cluster/topics/topic_store.ts";
 import type { BrokerConfig } from "../config/broker_config.ts";
@@ -16,11 +17,13 @@ import { exists } from "../volume/disk/exists.ts";
 import { folderOfUrl } from "../volume/disk/file_url.ts";
 import { Fence } from "../volume/fence.ts";
 import type { Platform } from "../volume/platform.ts";
+import type { VolumeFormat } from "../volume/state/format_version.ts";
 import { BackupExpiry } from "./backup_expiry.ts";
 import {
   type BackupState,
   backupStateFile,
   type FencedBackupState,
+  formerRepositories,
   neededRepositories,
   newBackupState,
   noteLost,
@@ -28,7 +31,8 @@ import {
 } from "./backup_state.ts";
 import { type BackupChain, type BackupParams, type BackupSnapshots, BaseBackups } from "./base_backups.ts";
 import { findingsFile } from "./garbage_collection.ts";
-import { RepositoryOwnership } from "./ownership.ts";
+import { learnErasures } from "./learn_erasures.ts";
+import { RepositoryOwnership, type Site } from "./ownership.ts";
 import { backupFolder } from "./paths.ts";
 import type { SharedProgress } from "./repository/progress.ts";
 import { type BackupSummary, summarySchema } from "./repository/repository.ts";
@@ -39,6 +43,8 @@ export interface BackupLeaderOptions extends Platform {
   readonly config: BrokerConfig;
   readonly stores: Stores;
   readonly clusterId: string;
+  readonly format: VolumeFormat;
+  site(): Site;
   /** The first is the home folder, which has `__cluster`. */
   readonly dataFolders: readonly string[];
   readonly folders: Pick<DataFolders, "isUsable">;
@@ -80,6 +86,7 @@ export class BackupLeader {
       random,
       logger,
       stores,
+      format: options.format,
       dataFolders,
       topicStore,
       chain,
@@ -119,9 +126,30 @@ export class BackupLeader {
     return this.#fenced(async (held) => {
       await held.save({});
       await this.#ownership.protect(held);
+      await learnErasures(this.options, held.state).catch(ignoreDiskError);
       await this.#ownership.announceMove(held).catch(ignoreDiskError);
       await this.#ownership.checkRepository(held);
+      await this.storeErasures().catch(ignoreDiskError);
     });
+  }
+
+  /**
+   * Uploads the cluster's erasures to its repository, and as far as possible to its former ones. It waits for no backup, so
+   * the ownership must have been checked.
+   */
+  async storeErasures(): Promise<void> {
+    const { disk, config, stores, format, dataFolders: [dataFolder] } = this.options;
+    const state = this.state!;
+    if (state.replacedTimeline !== undefined || (await new ErasureList(disk, dataFolder).names()).length === 0) return;
+    const upload = (url: string) => stores.uploadErasures(url, dataFolder, format.isCurrent);
+    const url = repositoryUrl(config, state);
+    for (const former of formerRepositories(state, url)) {
+      await this.#ownership.stillOwns(state, former).then((owns) => owns ? upload(former) : undefined)
+        .catch(ignoreDiskError);
+    }
+    if (url === null) return;
+    await this.#requireMounted(state);
+    await upload(url);
   }
 
   /** Records objects as lost, so that the next backup uploads their content again if the volume still has it. */
@@ -140,6 +168,8 @@ export class BackupLeader {
       await this.#requireMounted(held.state, params.acceptsLosses);
       await this.#ownership.checkRepository(held);
       const url = repositoryUrl(config, held.state)!;
+      await learnErasures(this.options, held.state).catch(ignoreDiskError);
+      await this.storeErasures();
       await this.#baseBackups.backUp(held, url, params, progress);
       const needsOthers = neededRepositories(held.state, url).length > 0;
       if (needsOthers) await this.#stubs.move(url, progress);

@@ -88,10 +88,12 @@ const stateSchema = z.object({
   /** The repositories that the volume's stubs (`.remote` files) point to, and the paths of the unreadable stubs. */
   stubs: z.object({ urls: z.array(z.string()), unreadable: z.array(z.string()) }).default({ urls: [], unreadable: [] }),
   /**
-   * These three fields detect a copied data folder; see `ownership.ts`. They are the inode number of the file `mark`,
+   * These fields detect a copied data folder; see `ownership.ts`. They are the inode number of the file `mark`, the site,
    * the last successful claim on the repository, and the claim in progress.
    */
   inode: z.string().optional(),
+  /** Where the cluster runs: the hosts that its brokers advertise, and the data folder's path by node ID. */
+  site: z.object({ hosts: z.array(z.string()), paths: z.record(z.string(), z.string()) }).optional(),
   claim: z.string().default(""),
   nextClaim: z.string().optional(),
 });
@@ -165,6 +167,11 @@ export function latestBackup({ url, backups, origin }: BackupState): BackupState
 /** Returns the keys of all backups but the latest, newest first: the fallbacks if the latest has lost an object. */
 export function earlierKeys(backups: readonly ListedBackup[]): string[] {
   return backups.slice(0, -1).map(({ id }) => backupKey(id)).reverse();
+}
+
+/** Returns the repositories that the cluster has made backups in or has come from, besides its own at `url`. */
+export function formerRepositories(state: BackupState, url: string | null): string[] {
+  return [...new Set([...state.ancestors, state.url ?? []].flat())].filter((other) => other !== url);
 }
 
 /**

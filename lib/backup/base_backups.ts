@@ -16,6 +16,7 @@ import { ignoreLastingFailure, ignoreLost } from "../storage/remote/object_store
 import { DiskError, ignoreDiskError } from "../volume/disk/disk.ts";
 import { clusterFolderOf } from "../volume/layout.ts";
 import type { Platform } from "../volume/platform.ts";
+import type { VolumeFormat } from "../volume/state/format_version.ts";
 import {
   type BackupState,
   earlierKeys,
@@ -30,7 +31,13 @@ import type { RepositoryOwnership } from "./ownership.ts";
 import { gapText, isHole } from "./repository/layout.ts";
 import type { SharedProgress } from "./repository/progress.ts";
 import { isInLineage, timelineText } from "./repository/promotions.ts";
-import { BACKUP_FORMAT, backupKey, type ChainPlace, type FoundBackup } from "./repository/repository.ts";
+import {
+  BACKUP_FORMAT,
+  backupKey,
+  type ChainPlace,
+  FIRST_BACKUP_FORMAT,
+  type FoundBackup,
+} from "./repository/repository.ts";
 import type { Suspect, UploadResult } from "./snapshot_upload.ts";
 import type { Snapshot, SnapshotStore } from "./snapshots/snapshot_store.ts";
 import type { Stores } from "./store_work.ts";
@@ -98,6 +105,7 @@ interface Round extends BackupParams {
 
 export interface BaseBackupsOptions extends Platform {
   readonly stores: Stores;
+  readonly format: VolumeFormat;
   /** The first is the home folder. */
   readonly dataFolders: readonly string[];
   readonly topicStore: Pick<FolderTopicStore, "deleted" | "deletion">;
@@ -125,8 +133,7 @@ export class BaseBackups {
     { checksObjects, acceptsLosses }: BackupParams,
     progress: SharedProgress,
   ): Promise<void> {
-    const { snapshots, stores, dataFolders } = this.options;
-    await stores.uploadErasures(url, dataFolders[0]);
+    const { snapshots } = this.options;
     const backUpAndHeal = async (first: Round) => {
       let suspects = await this.#backUpOnce(held, url, first, progress);
       for (let round = 0; round < HEALING_ROUNDS && suspects.length > 0; round++) {
@@ -259,7 +266,8 @@ export class BaseBackups {
     const summary = { id: backupIdOf(before.timeline, sequence, takenMs, random), takenMs, bytes: upload.bytes };
     const ancestors = [...new Set([...before.ancestors, before.url ?? url])].filter((other) => other !== url);
     await held.save({ sequence, discarded: [...before.discarded, summary.id].slice(-MAX_DISCARDED) });
-    const backup = { formatVersion: BACKUP_FORMAT, ...summary, root: upload.root, chain: place, ancestors };
+    const formatVersion = this.options.format.isCurrent ? BACKUP_FORMAT : FIRST_BACKUP_FORMAT;
+    const backup = { formatVersion, ...summary, root: upload.root, chain: place, ancestors };
     await stores.publish(url, backupKey(summary.id), backup);
     if (url !== before.url || before.backups.at(-1)?.madeMs === undefined) {
       await this.options.ownership.recordRepository(url);

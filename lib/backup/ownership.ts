@@ -3,9 +3,9 @@
  * original needs. So the copy has to find out what it is, and then begins a repository of its own:
  *
  * - In a copy of the files, the mark `__cluster/backup/mark` has another inode than the state has recorded.
- * - A clone of the whole volume, or a volume that was rolled back, keeps its inodes. Of such cloned volumes, the first
- *   to change the repository keeps it. The other finds a base backup, an incremental backup or a *claim* that it has
- *   not made.
+ * - A clone of the whole volume keeps its inodes, but runs at another *site*: under other addresses, or at another path.
+ * - A volume that was rolled back keeps those too. Of such volumes, the first to change the repository keeps it. The other
+ *   finds a base backup, an incremental backup or a *claim* that it has not made.
  *
  * Each garbage collection makes a new claim before it deletes. A claim is an empty object in `claims/`. A cluster
  * writes its claim and then looks for others, so of two cloned volumes at least one sees the other. The object store
@@ -52,6 +52,15 @@ interface OwnershipOptions extends Platform {
   readonly config: BrokerConfig;
   readonly stores: Stores;
   readonly clusterId: string;
+  site(): Site;
+}
+
+/** Where the backup leader runs. */
+export interface Site {
+  readonly nodeId: number;
+  /** The hosts that the running brokers advertise, and those of all that are registered. */
+  readonly liveHosts: readonly string[];
+  readonly hosts: readonly string[];
 }
 
 /** Checks that this data folder owns its repository, and starts a new one if not. Methods throw `DiskError`. */
@@ -93,30 +102,53 @@ export class RepositoryOwnership {
   }
 
   /**
-   * Begins a new repository if the data folder is a file-by-file copy. Otherwise makes no request to the object store.
+   * Begins a new repository if the data folder is a copy, or has moved. Otherwise makes no request to the object store.
    */
   async checkFolder(held: FencedBackupState): Promise<void> {
+    const { dataFolders: [path] } = this.options;
+    const { nodeId, hosts, liveHosts } = this.options.site();
     const inode = await inodeOfMark(held.fence);
-    if (held.state.inode === undefined) await held.save({ inode });
-    else if (held.state.inode !== inode) await this.#leave(held, inode);
+    const former = held.state.site ?? { hosts: liveHosts, paths: {} as Record<string, string> };
+    // Machines are replaced one at a time, so one known host is enough.
+    const isElsewhere = (former.paths[nodeId] ?? path) !== path ||
+      (liveHosts.length > 0 && !liveHosts.some((host) => former.hosts.includes(host)));
+    if (isElsewhere || (held.state.inode ?? inode) !== inode) await this.#leave(held, inode);
+    const site = { hosts: hosts.toSorted(), paths: { ...held.state.site?.paths, [nodeId]: path } };
+    if (held.state.inode !== inode || JSON.stringify(held.state.site) !== JSON.stringify(site)) {
+      await held.save({ inode, site });
+    }
   }
 
   /** Switches to a new repository if a cloned volume has written to the current one. Resolves to false if so. */
   async checkRepository(held: FencedBackupState): Promise<boolean> {
-    const { stores, config } = this.options;
-    const url = repositoryUrl(config, held.state);
+    const url = repositoryUrl(this.options.config, held.state);
     if (url === null) return true;
     await this.#confirmTimeline(held, url, await this.#history(held.state, url));
-    const { backups, discarded, claim, nextClaim, inode, timeline } = held.state;
+    const isShared = await this.#isShared(held.state, url);
+    // The other writer may be a newly promoted site, not a clone. In that case `#history` throws `FencedError`.
+    if (isShared) await this.#history(held.state, url);
+    if (isShared) await this.#leave(held, held.state.inode);
+    return !isShared;
+  }
+
+  async #isShared(state: BackupState, url: string): Promise<boolean> {
+    const { stores } = this.options;
+    const { backups, discarded, claim, nextClaim, timeline } = state;
     const isForeignBackup = (id: string) =>
       timelineOf(id) >= timeline && id > (backups.at(-1)?.id ?? "") && !discarded.includes(id);
     const isForeignClaim = (name: string) => numberOf(name) > numberOf(claim) && name !== nextClaim;
-    const isShared = (await stores.ids(url)).some(isForeignBackup) ||
-      (await stores.names(url, "claims/")).some(isForeignClaim) || await this.#hasForeignIncrement(held.state, url);
-    // The other writer may be a newly promoted site, not a clone. In that case `#history` throws `FencedError`.
-    if (isShared) await this.#history(held.state, url);
-    if (isShared) await this.#leave(held, inode);
-    return !isShared;
+    return (await stores.ids(url)).some(isForeignBackup) || (await stores.names(url, "claims/")).some(isForeignClaim) ||
+      await this.#hasForeignIncrement(state, url);
+  }
+
+  /** Returns whether the cluster has left a repository by a change of `backup.url`, and nobody has used it since. */
+  async stillOwns(state: BackupState, url: string): Promise<boolean> {
+    const { stores, clock } = this.options;
+    if (!url.endsWith(`/${state.name}`) || await stores.isAway(url)) return false;
+    const history = await stores.history(url);
+    const owner = ownerState(history.timelines.at(-1)!.heartbeat, clock.wallMs()).state;
+    if (url !== state.url) return owner === "moved";
+    return owner !== "running" && !isSuperseded(state, history) && !await this.#isShared(state, url);
   }
 
   /**
@@ -213,6 +245,7 @@ export class RepositoryOwnership {
       url: undefined,
       digest: undefined,
       nextClaim: undefined,
+      site: undefined,
       takeover: undefined,
       replacedTimeline: undefined,
       uninformedUrl: undefined,

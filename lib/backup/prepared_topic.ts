@@ -9,7 +9,13 @@
 import * as z from "zod";
 import { ErrorCode, KafkaError } from "../base/errors.ts";
 import type { GroupOffset } from "../cluster/topics/deleted_topics.ts";
-import { type DetachOptions, type LogImage, type SegmentImage, writeLog } from "../storage/image/log_image.ts";
+import {
+  type DetachOptions,
+  importedHistory,
+  type LogImage,
+  type SegmentImage,
+  writeLog,
+} from "../storage/image/log_image.ts";
 import type { Replacement } from "../volume/disk/atomic_replace.ts";
 import { linkOrCopy } from "../volume/disk/copy_file.ts";
 import type { Disk, ReadOnlyDisk } from "../volume/disk/disk.ts";
@@ -94,7 +100,7 @@ export class PreparedTopic {
     const { disk, folder } = this;
     const log = this.content.logs[partition];
     const prefixes = new Map(log.segments.map(({ baseOffset, prefix }) => [baseOffset, prefix]));
-    return writeLog(disk, directory, log, {
+    return writeLog(disk, directory, { ...log, history: importedHistory(ending.nowMs) }, {
       place: ({ baseOffset }, name, path) => linkOrCopy(disk, `${folder}/${prefixes.get(baseOffset)}${name}`, path),
       detachment: { ...ending, committing: new Set() },
     });

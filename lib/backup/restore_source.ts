@@ -3,8 +3,18 @@
 import { intersection } from "../base/offset_range.ts";
 import { type BackedUpOffsets, rangeIn } from "../cluster/topics/backed_up_offsets.ts";
 import type { TopicDefinition } from "../cluster/topics/deleted_topics.ts";
+import type { TopicIdentity } from "../cluster/topics/topic_files.ts";
 import { partitionKey } from "../partition_state.ts";
-import { type DetachOptions, EMPTY_IMAGE, isInTransaction, linkingFrom, writeLog } from "../storage/image/log_image.ts";
+import {
+  abortedIn,
+  type DetachOptions,
+  EMPTY_IMAGE,
+  linkingFrom,
+  type LogImage,
+  writeLog,
+} from "../storage/image/log_image.ts";
+import type { DetachedImage } from "../storage/image/point_in_time.ts";
+import { ignoreLost } from "../storage/remote/object_store.ts";
 import type { Disk } from "../volume/disk/disk.ts";
 import { CLUSTER_FOLDER, clusterFolderOf, TAILS_FOLDER } from "../volume/layout.ts";
 import type { RecoveryPoint } from "./assessment.ts";
@@ -69,17 +79,51 @@ export class RestoreSource {
     detachment: DetachOptions,
   ): Promise<string[]> {
     const { disk, stores } = this.options;
-    const holes = this.point.lacks.gaps
-      .filter((gap) => isHole(gap) && gap.topic === name && gap.partition === index)
-      .map(({ firstOffset, endOffset, cause }) => ({ firstOffset, endOffset: endOffset ?? Infinity, cause }));
+    const holes = this.#holesOf(name, index);
     const key = logKey(topicId, index);
-    const tail = this.#tails.get(key);
-    const selection = { path: partitionPath(topicId, index), startOffset: tail?.logStartOffset ?? 0, holes };
+    const startOffset = this.#tails.get(key)?.logStartOffset ?? 0;
+    const selection = { path: partitionPath(topicId, index), startOffset, holes };
     const downloaded = this.#lostPaths.has(partitionKey({ topic: name, partition: index }))
       ? undefined
       : await stores.downloadLog(this.point.backup, folder, selection);
     const endOffset = rangeIn(this.offsets, topicId, index)?.endOffset ?? 0;
-    const base = downloaded ?? { ...EMPTY_IMAGE, logStartOffset: endOffset, logEndOffset: endOffset };
+    const { image, committing } = this.#withTail({ name, topicId }, index, downloaded, detachment.committing);
+    const aborted = abortedIn(image, committing);
+    const lost = intersection(holes.filter(({ cause }) => cause === "lost"), { firstOffset: 0, endOffset });
+    this.ends[key] = { endOffset: image.logEndOffset, aborted, ...lost.length > 0 && { lost } };
+    return await writeLog(disk, folder, image, {
+      place: linkingFrom(disk, linkPrefix(this.#tailsFolder, { topicId, index })),
+      detachment: { ...detachment, committing },
+    });
+  }
+
+  /** Returns what {@link writePartition} would write, without downloading its files. */
+  async describePartition(
+    topic: TopicDefinition,
+    index: number,
+    committing: DetachOptions["committing"],
+  ): Promise<DetachedImage> {
+    const path = partitionPath(topic.topicId, index);
+    const stored = await this.options.stores.log(this.point.backup, path).catch(ignoreLost);
+    const described = this.#withTail(topic, index, stored?.image, committing);
+    return { ...described, image: { ...described.image, beyondRepair: this.#holesOf(topic.name, index) } };
+  }
+
+  #holesOf(topic: string, partition: number) {
+    return this.point.lacks.gaps.filter((gap) => isHole(gap) && gap.topic === topic && gap.partition === partition)
+      .map(({ firstOffset, endOffset, cause }) => ({ firstOffset, endOffset: endOffset ?? Infinity, cause }));
+  }
+
+  /** Adds the incremental backups to a partition of the base backup, which is undefined if that lacks it. */
+  #withTail(
+    { name, topicId }: TopicIdentity,
+    index: number,
+    stored: LogImage | undefined,
+    committing: DetachOptions["committing"],
+  ): DetachedImage {
+    const tail = this.#tails.get(logKey(topicId, index));
+    const endOffset = rangeIn(this.offsets, topicId, index)?.endOffset ?? 0;
+    const base = stored ?? { ...EMPTY_IMAGE, logStartOffset: endOffset, logEndOffset: endOffset };
     const image = tail
       ? {
         ...base,
@@ -90,21 +134,7 @@ export class RestoreSource {
       : base;
     // If the partition is older than the journals, abort all its open transactions. A commit in the journals may belong
     // to a later transaction of the same producer.
-    const committing = this.endOfOlder(name, index) < Infinity ? new Set() : detachment.committing;
-    const aborted = image.producers.filter((one) => isInTransaction(one) && !committing.has(one.producerId))
-      .map(({ producerId, transactionFirstOffset }) => ({ producerId, firstOffset: transactionFirstOffset }));
-    const lost = intersection(holes.filter(({ cause }) => cause === "lost"), { firstOffset: 0, endOffset });
-    this.ends[key] = { endOffset: image.logEndOffset, aborted, ...lost.length > 0 && { lost } };
-    return await writeLog(disk, folder, image, {
-      place: linkingFrom(disk, linkPrefix(this.#tailsFolder, { topicId, index })),
-      detachment: { ...detachment, committing },
-    });
-  }
-
-  /** Returns the offset after the last record of a partition. Call after {@link writeClusterFiles}. */
-  endOffsetOf(topicId: string, index: number): number {
-    return this.#tails.get(logKey(topicId, index))?.logEndOffset ?? rangeIn(this.offsets, topicId, index)?.endOffset ??
-      0;
+    return { image, committing: this.endOfOlder(name, index) < Infinity ? new Set() : committing };
   }
 
   /**

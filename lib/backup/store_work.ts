@@ -5,7 +5,7 @@ import { mapLimited } from "../base/async/map_limited.ts";
 import type { Clock, Random } from "../base/clock.ts";
 import { collectGarbageIfGrown, limitGarbage } from "../base/observability/garbage.ts";
 import type { TopicDefinition } from "../cluster/topics/deleted_topics.ts";
-import { Erasures } from "../cluster/topics/erasures.ts";
+import { ErasureList } from "../cluster/topics/erasure_list.ts";
 import type { BufferSizes } from "../config/memory_plan.ts";
 import { concatenate } from "../protocol/records/concatenate.ts";
 import type { LogImage } from "../storage/image/log_image.ts";
@@ -17,7 +17,8 @@ import type { BatchRun } from "../storage/repair/rebuild.ts";
 import { type Disk, ignoreDiskError, ignoreGone } from "../volume/disk/disk.ts";
 import { compactJson } from "../volume/disk/json_file.ts";
 import { unrestoredNames } from "../volume/layout.ts";
-import { assess, type Assessment, type AssessmentQuery } from "./assessment.ts";
+import { assess, type Assessment, type AssessmentQuery, type RecoveryPoint } from "./assessment.ts";
+import { earlierTopicMs } from "./earlier_topic.ts";
 import { type GcBasis, type GcPlan, planGc } from "./garbage_collection.ts";
 import { type BatchSearch, findBatches } from "./increments/batch_search.ts";
 import { Chain } from "./increments/chain.ts";
@@ -34,7 +35,7 @@ import {
 } from "./increments/increment.ts";
 import { Replay, type Replayed, type ReplayOrder } from "./increments/replay.ts";
 import { downloadLog, downloadTree, type LogSelection } from "./repository/download.ts";
-import { downloadErasures, uploadErasures } from "./repository/erasures.ts";
+import { downloadErasures, raiseBackupFormats, uploadErasures } from "./repository/erasure_sync.ts";
 import { Inventory } from "./repository/inventory.ts";
 import { type Coverage, readCoverage, readLog, readTopics, type StoredLog } from "./repository/layout.ts";
 import { Mirror } from "./repository/mirror.ts";
@@ -112,6 +113,8 @@ export class StoreWork {
   /** The keys of objects that could not be read back. */
   readonly #suspects = new Set<string>();
   #lastRoot = "";
+  /** The repositories whose base backups all have the present format. */
+  readonly #raised = new Set<string>();
 
   constructor(
     private readonly machine: Machine,
@@ -176,15 +179,23 @@ export class StoreWork {
     await repository.backup(key);
   }
 
-  /** See {@link uploadErasures}. */
-  async uploadErasures(url: string, dataFolder: string): Promise<void> {
-    await uploadErasures(await this.#store(url), new Erasures(this.machine.disk, dataFolder));
+  /** See {@link uploadErasures}. @param raises whether to lock earlier releases out, if there is an erasure */
+  async uploadErasures(url: string, dataFolder: string, raises: boolean): Promise<void> {
+    const hasAny = await uploadErasures(await this.#store(url), new ErasureList(this.machine.disk, dataFolder));
+    if (!hasAny || !raises || this.#raised.has(url)) return;
+    await raiseBackupFormats(await this.#open(url));
+    this.#raised.add(url);
   }
 
-  /** Durably writes the erasures of a repository into a data folder. */
+  /** Durably writes the erasures of a repository that a data folder lacks. */
   async downloadErasures(url: string, dataFolder: string): Promise<void> {
-    const erasures = await downloadErasures(await this.#openForWalk(url, this.recovery?.mirror));
-    await new Erasures(this.machine.disk, dataFolder).add(erasures);
+    const list = new ErasureList(this.machine.disk, dataFolder);
+    await list.add(await downloadErasures(await this.#openForWalk(url, this.recovery?.mirror), await list.names()));
+  }
+
+  /** See {@link earlierTopicMs}. */
+  async earlierTopicMs(point: RecoveryPoint): Promise<number | null> {
+    return await earlierTopicMs(await this.#open(point.backup.url), point);
   }
 
   /** Durably writes an empty object. */

@@ -62,11 +62,11 @@ export function restore(
 
 function sourceOf({ terminal }: CommandContext, options: CopyOptions): Pick<Copy, "from" | "timeMs" | "settings"> {
   const { from, backup = null, acceptDataLoss: acceptsLosses, snapshot = null, groups, toDatetime } = options;
-  if (from === undefined && (backup ?? acceptsLosses)) {
-    throw new UsageError(["expected --from backup with these flags"]);
-  }
+  if (from === undefined && backup !== null) throw new UsageError(["expected --from backup with --backup"]);
   return {
-    from: from === undefined ? { snapshot, groups } : { url: from === "backup" ? null : from, backup, acceptsLosses },
+    from: from === undefined
+      ? { snapshot, groups, acceptsLosses }
+      : { url: from === "backup" ? null : from, backup, acceptsLosses },
     timeMs: toDatetime === undefined ? undefined : parsePastTime(terminal, "--to-datetime", toDatetime, Date.now()),
     settings: settingsOf(options),
   };

@@ -1,11 +1,15 @@
 /** Snapshots, deleted topics, clones and restores. Every function throws `BrokerRefusal` or `CommandFailure`. */
 
 import type { RetentionReport } from "../../backup/restored_settings.ts";
+import type { SnapshotHole } from "../../backup/snapshots/snapshot_store.ts";
 import { counted } from "../../base/counted.ts";
+import { offsetsText } from "../../base/offset_range.ts";
 import { sizeText, tableLines, timeText } from "../../base/text_table.ts";
 import type { Progress } from "../../broker/backup/snapshots/jobs.ts";
+import type { KeptRecords, TopicCopy } from "../../broker/backup/snapshots/topic_copies.ts";
 import type { CloneReport } from "../../broker/backup/snapshots/topic_recovery.ts";
 import { ClusterClient } from "../../network/client/cluster_client.ts";
+import { partitionKey } from "../../partition_state.ts";
 import {
   cloneTopicRequest,
   cloneTopicResponse,
@@ -13,12 +17,16 @@ import {
   createSnapshotResponse,
   deleteSnapshotRequest,
   deleteSnapshotResponse,
+  findCopiesRequest,
+  findCopiesResponse,
   listDeletedTopicsRequest,
   listDeletedTopicsResponse,
   listSnapshotsRequest,
   listSnapshotsResponse,
   purgeTopicRequest,
   purgeTopicResponse,
+  tryUndeleteRequest,
+  tryUndeleteResponse,
   undeleteTopicRequest,
   undeleteTopicResponse,
 } from "../../protocol/messages/snapshots.ts";
@@ -57,6 +65,7 @@ export async function createSnapshot(
   const options = { subject: "snapshot", onProgress };
   return await runJob(client, createSnapshotRequest, createSnapshotResponse, params, options) as ListedSnapshot & {
     heldMs: number;
+    holes: SnapshotHole[];
   };
 }
 
@@ -78,14 +87,29 @@ export async function snapshotSchedule(client: ClusterClient) {
   };
 }
 
-/** Returns the deleted topics and the clones, each with the topics that its records come from. */
-export async function listKeptTopics(client: ClusterClient): Promise<ValueOf<typeof listDeletedTopicsResponse>> {
-  return requireSuccess("deleted topics", await client.any(listDeletedTopicsRequest, listDeletedTopicsResponse, {}));
-}
-
 /** Returns the topics that can be undeleted, oldest first. */
 export async function listDeletedTopics(client: ClusterClient) {
-  return (await listKeptTopics(client)).topics.map(({ origins: _, ...topic }) => topic);
+  return requireSuccess("deleted topics", await client.any(listDeletedTopicsRequest, listDeletedTopicsResponse, {}))
+    .topics;
+}
+
+export async function copiesOf(client: ClusterClient, params: Order<typeof findCopiesRequest>): Promise<TopicCopy[]> {
+  const options = { subject: `topic ${params.topic}` };
+  return await runJob(client, findCopiesRequest, findCopiesResponse, params, options) as TopicCopy[];
+}
+
+export async function tryUndelete(
+  client: ClusterClient,
+  params: Order<typeof tryUndeleteRequest>,
+): Promise<KeptRecords[]> {
+  const options = { subject: `topic ${params.newName}` };
+  return await runJob(client, tryUndeleteRequest, tryUndeleteResponse, params, options) as KeptRecords[];
+}
+
+export function holeLines(holes: readonly SnapshotHole[] = []): string[] {
+  return holes.map((one) =>
+    `${partitionKey(one)} lacks ${offsetsText(one.offsets)}, which it had lost before it was copied.`
+  );
 }
 
 export function deletedTopicLines(all: Awaited<ReturnType<typeof listDeletedTopics>>): string[] {

@@ -26,10 +26,10 @@ const LENGTHS_BYTES = 8;
 const ENTRY_HEADER_BYTES = 9;
 
 /**
- * What an entry holds. `shares` is the JSON of a partition's whole share group state. Data of the other kinds may be
- * split over several entries, which are applied in order.
+ * What an entry holds. `shares` is the JSON of a partition's whole share group state, and `history` that of the stretches
+ * that begin among its new records. Data of the other kinds may be split over several entries, which are applied in order.
  */
-export const EntryKind = { records: 0, shares: 1, journal: 2, file: 3 } as const;
+export const EntryKind = { records: 0, shares: 1, journal: 2, file: 3, history: 4 } as const;
 export type EntryKind = (typeof EntryKind)[keyof typeof EntryKind];
 
 const partSchema = z.object({ key: z.string().regex(/^increments\/\w[\w.-]+$/), length: z.int(), crc: z.int() });

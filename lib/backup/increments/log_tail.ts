@@ -11,6 +11,7 @@ import type { LogImage, SegmentImage } from "../../storage/image/log_image.ts";
 import type { StoredShare } from "../../storage/log/share_store.ts";
 import { AbortedTransactions } from "../../storage/segment/aborted_transactions.ts";
 import { MAX_SEGMENT_OFFSETS } from "../../storage/segment/record_check.ts";
+import { branched, type LogHistory } from "../../storage/side_files/log_history.ts";
 import { ProducerState } from "../../storage/side_files/producer_state.ts";
 import { replayBatch } from "../../storage/takeover/producer_replay.ts";
 import { writeSynced } from "../../volume/disk/atomic_replace.ts";
@@ -34,6 +35,9 @@ interface TailSegment extends SegmentName {
 export class LogTail {
   endOffset: number;
   shares: readonly StoredShare[];
+  #history: LogHistory;
+  /** Where the log ended before the present change. */
+  #formerEndOffset = 0;
   #startOffset: number;
   #epoch: number;
   /**
@@ -47,6 +51,7 @@ export class LogTail {
   constructor(private readonly disk: Disk, private readonly prefix: string, base: LogImage) {
     this.endOffset = base.logEndOffset;
     this.shares = base.shares;
+    this.#history = base.history ?? [];
     this.#startOffset = base.logStartOffset;
     this.#epoch = base.epoch;
     this.#segmentEpoch = base.segments.at(-1)?.epoch ?? 0;
@@ -56,6 +61,7 @@ export class LogTail {
 
   /** Applies the log start offset and leader epoch of a change. Call before appending the change's batches. */
   begin({ startOffset, epoch }: LogChange): void {
+    this.#formerEndOffset = this.endOffset;
     this.#epoch = Math.max(this.#epoch, epoch);
     this.#startOffset = Math.max(this.#startOffset, startOffset);
     if (startOffset <= this.endOffset) return;
@@ -64,6 +70,13 @@ export class LogTail {
     this.endOffset = startOffset;
     this.#producers = new ProducerState();
     this.#segments = [];
+  }
+
+  /** Adds the stretches of the present change, except those that the base backup has already. */
+  branch(stretches: LogHistory): void {
+    for (const [id, firstOffset] of stretches) {
+      if (firstOffset >= this.#formerEndOffset) this.#history = branched(this.#history, id, firstOffset);
+    }
   }
 
   /**
@@ -131,6 +144,7 @@ export class LogTail {
       epoch: Math.max(this.#epoch, this.#segmentEpoch),
       logStartOffset: this.#startOffset,
       logEndOffset: this.endOffset,
+      history: this.#history,
       segments,
       producers: [...this.#producers.entries()],
       undecided: this.#producers.undecided,

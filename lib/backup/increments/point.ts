@@ -36,8 +36,8 @@ export interface PointQuery {
   readonly last?: number | undefined;
   /** The number of an incremental backup that is known to have been written. */
   readonly expected?: number | undefined;
-  /** Selects the last point that has a topic of this name, if there is such a point. */
-  readonly topic?: string | undefined;
+  /** Selects the last point that has such a topic, if there is such a point. */
+  readonly hasTopic?: ((topic: TopicDefinition) => boolean) | undefined;
   /** How many bytes to read and verify; see `VerificationScope`. */
   readonly readBytes: number;
   readonly suspects?: readonly string[] | undefined;
@@ -51,7 +51,7 @@ export interface PointQuery {
  */
 export async function findPoint(chain: Chain, query: PointQuery): Promise<Point> {
   const { repository, backup } = chain;
-  const { untilMs = Infinity, topic, suspects = [] } = query;
+  const { untilMs = Infinity, hasTopic, suspects = [] } = query;
   let topics = await readTopics(repository, backup);
   const logs = new LogEnds(topics, await readCoverage(repository, backup), query.verified);
   let found = { number: chain.after, takenMs: backup.takenMs, latestBackupId: backup.id as string | undefined, topics };
@@ -78,7 +78,7 @@ export async function findPoint(chain: Chain, query: PointQuery): Promise<Point>
       else unreadBytes += bytes;
       leftBytes -= bytes;
       topics = topicsAfter(topics, increment);
-      const isWanted = topic === undefined || topics.some(({ name }) => name === topic);
+      const isWanted = hasTopic === undefined || topics.some(hasTopic);
       if (!isWanted || isAmongAttempts(increment.id, backup.chain!.earlierIds)) continue;
       for (const change of increment.changes().logs) if (!increment.gaps[change.key]) logs.apply(change);
       found = { number, takenMs, latestBackupId, topics };

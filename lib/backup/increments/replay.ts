@@ -83,6 +83,7 @@ function beginChanges(
 
 function applyEntry(tail: LogTail | undefined, kind: number, bytes: Uint8Array, { takenMs }: StoredIncrement): void {
   if (kind === EntryKind.records) tail?.append(bytes, takenMs);
+  if (kind === EntryKind.history) tail?.branch(JSON.parse(Buffer.from(bytes).toString()));
   if (kind === EntryKind.shares && tail) tail.shares = JSON.parse(Buffer.from(bytes).toString());
 }
 

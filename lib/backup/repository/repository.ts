@@ -4,7 +4,7 @@
  *     backups/<id>.json    a backup: its time and its root tree; written last
  *     increments/…         what has changed since, see `../increments/increment.ts`
  *     promotions/…         which site owns the repository, see `promotions.ts`
- *     erasures/…           the records that no restore may serve, see `erasures.ts`
+ *     erasures/…           the records that no restore may serve, see `erasure_sync.ts`
  *     pins/<name>.json     a copy of a backup's file, which keeps its objects for another cluster; see `../pins.ts`
  *     pins/<name>.all      the same for all objects
  *     claims/<n>-<uuid>    empty; shows which data folder may delete, see `ownership.ts`
@@ -85,8 +85,9 @@ const chainPlaceSchema = z.object({
 });
 export type ChainPlace = z.infer<typeof chainPlaceSchema>;
 
-/** The `formatVersion` of a backup's manifest. */
-export const BACKUP_FORMAT = 1;
+/** The `formatVersion` of a backup's manifest. Format 2 differs only in that its reader must apply all of `erasures/`. */
+export const BACKUP_FORMAT = 2;
+export const FIRST_BACKUP_FORMAT = 1;
 
 export const backupSchema = summarySchema.extend({
   formatVersion: z.int(),
@@ -176,7 +177,7 @@ export class Repository {
     const json = await this.json(key);
     const isMisplaced = key.startsWith("backups/") && key !== backupKey(json.id);
     if (isMisplaced) throw new LostObjectError("damaged", url, "it has the content of another object");
-    if (json.formatVersion === BACKUP_FORMAT) return backupSchema.parse(json);
+    if ([FIRST_BACKUP_FORMAT, BACKUP_FORMAT].includes(json.formatVersion)) return backupSchema.parse(json);
     throw new StoreError("unavailable", url, `this kaas does not know formatVersion ${json.formatVersion}`);
   }
 

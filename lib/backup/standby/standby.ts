@@ -15,7 +15,7 @@ import { type Fence, FencedError } from "../../volume/fence.ts";
 import type { Assessment, RecoveryPoint } from "../assessment.ts";
 import { Chain } from "../increments/chain.ts";
 import { type Increment, INCREMENTS, numberOfIncrement } from "../increments/increment.ts";
-import { mirrorErasures } from "../repository/erasures.ts";
+import { mirrorErasures } from "../repository/erasure_sync.ts";
 import { Mirror } from "../repository/mirror.ts";
 import { SharedProgress } from "../repository/progress.ts";
 import { type Heartbeat, ownerState, promotionKey, PROMOTIONS } from "../repository/promotions.ts";

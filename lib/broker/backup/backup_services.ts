@@ -1,8 +1,11 @@
 /** Connects snapshots, backups, healing and the recovery of topics to each other. */
 
+import { backupStateFile } from "../../backup/backup_state.ts";
+import { learnErasures } from "../../backup/learn_erasures.ts";
 import type { SavedSettings } from "../../backup/settings/saved_settings.ts";
 import { SnapshotStore } from "../../backup/snapshots/snapshot_store.ts";
 import type { Stores } from "../../backup/store_work.ts";
+import { finishesWithin } from "../../base/clock.ts";
 import { inOrder } from "../../base/lifecycle.ts";
 import type { MetricExport } from "../../base/observability/metric_export.ts";
 import type { Session } from "../../cluster/membership/session.ts";
@@ -14,8 +17,10 @@ import type { InterBrokerConnections } from "../../network/client/broker_connect
 import type { RemoteReader } from "../../storage/remote/remote_reader.ts";
 import type { FolderSpace } from "../../volume/isolation/folder_space.ts";
 import type { Platform } from "../../volume/platform.ts";
+import type { VolumeFormat } from "../../volume/state/format_version.ts";
 import type { PartitionStorage } from "../partitions/create_storage.ts";
 import type { Cluster } from "../partitions/leadership/cluster_view.ts";
+import type { RecordEraser } from "../partitions/maintenance/record_eraser.ts";
 import { type BackupScheduler, backupScheduler } from "./backup_scheduler.ts";
 import type { Backups } from "./backups.ts";
 import { Demotion } from "./demotion.ts";
@@ -26,8 +31,12 @@ import { Jobs } from "./snapshots/jobs.ts";
 import { SnapshotMaintenance } from "./snapshots/snapshot_maintenance.ts";
 import { SnapshotParticipant } from "./snapshots/snapshot_participant.ts";
 import { Snapshots } from "./snapshots/snapshots.ts";
+import { TopicCopies } from "./snapshots/topic_copies.ts";
 import { TopicHistory } from "./snapshots/topic_history.ts";
 import { TopicRecovery } from "./snapshots/topic_recovery.ts";
+
+/** How long a start waits for the erasures in the repository. Those that arrive later are applied then. */
+const LEARN_ERASURES_MS = 5000;
 
 export interface BackupServicesOptions {
   readonly config: BrokerConfig;
@@ -36,6 +45,7 @@ export interface BackupServicesOptions {
   readonly clusterId: string;
   readonly dataFolder: string;
   readonly folders: DataFolders;
+  readonly format: VolumeFormat;
   /** Snapshots and deleted topics give way when one of these folders runs short. */
   readonly spaces: readonly FolderSpace[];
   readonly session: Session;
@@ -43,6 +53,7 @@ export interface BackupServicesOptions {
   readonly topics: Topics;
   readonly topicStore: FolderTopicStore;
   readonly storage: PartitionStorage;
+  readonly eraser: RecordEraser;
   readonly coordinators: JournalOwners;
   readonly stores: Stores;
   readonly remote: RemoteReader;
@@ -54,7 +65,10 @@ export interface BackupServicesOptions {
 export interface BackupServices extends BackupScheduler {
   readonly snapshots: Snapshots;
   readonly recovery: TopicRecovery;
+  readonly copies: TopicCopies;
   readonly jobs: Jobs;
+  /** Call before any partition opens. Never rejects. */
+  learnErasures(): Promise<void>;
   /** Returns the command that removes the manual snapshots in a data folder, if that is short of space. */
   snapshotRemedy(folder: string): string | undefined;
   /** See `SnapshotMaintenance`. */
@@ -68,7 +82,8 @@ export function createBackupServices(platform: Platform, options: BackupServices
   const { disk, clock, logger } = platform;
   const { config, savedSettings, nodeId, clusterId, dataFolder, folders, spaces, session, cluster } = options;
   const { topics, topicStore, storage, coordinators, stores, remote, connections, metricExport } = options;
-  const { partitions, resources, suspects, changes } = storage;
+  const { format, eraser } = options;
+  const { partitions, resources, suspects, changes, erasures } = storage;
   const { barrier } = changes;
   const { groups, transactions } = coordinators;
   const clusterFiles = { disk, dataFolder, nodeId, config, savedSettings };
@@ -88,6 +103,7 @@ export function createBackupServices(platform: Platform, options: BackupServices
     barrier,
     snapshotStore,
     healer,
+    eraser,
   });
   const snapshots = new Snapshots({
     ...platform,
@@ -118,6 +134,17 @@ export function createBackupServices(platform: Platform, options: BackupServices
 
   // Topics that come back.
   const history = new TopicHistory({ ...platform, topics, resources, snapshotStore });
+  const copies = new TopicCopies({
+    ...platform,
+    config,
+    dataFolder,
+    folders,
+    topics,
+    topicStore,
+    resources,
+    snapshotStore,
+    erasures,
+  });
   const coordinatorCalls = new CoordinatorCalls({
     clock,
     config,
@@ -141,6 +168,8 @@ export function createBackupServices(platform: Platform, options: BackupServices
     snapshotStore,
     snapshots,
     history,
+    copies,
+    erasures,
     coordinatorCalls,
     backups: () => scheduler.backups(),
   });
@@ -155,6 +184,7 @@ export function createBackupServices(platform: Platform, options: BackupServices
       clusterId,
       dataFolder,
       folders,
+      format,
       session,
       cluster,
       topics,
@@ -165,6 +195,7 @@ export function createBackupServices(platform: Platform, options: BackupServices
       stores,
       snapshots,
       recovery,
+      copies,
       connections: connections.increments,
     });
     const mover = new SegmentMover({ ...platform, config, dataFolder, session, topics, partitions, stores });
@@ -189,7 +220,16 @@ export function createBackupServices(platform: Platform, options: BackupServices
   return {
     snapshots,
     recovery,
+    copies,
     jobs: new Jobs(clock),
+    async learnErasures() {
+      if (config.get("backup.url") === null) return;
+      const learning = backupStateFile(disk, dataFolder).read()
+        .then(({ value }) => value && learnErasures({ config, stores, dataFolders: folders.paths }, value))
+        .finally(() => eraser.catchUp());
+      // After a failure, the next base backup tries again.
+      await finishesWithin(clock, LEARN_ERASURES_MS, learning.catch(() => {}));
+    },
     snapshotRemedy: (folder) =>
       spaces.some((space) => space.folder === folder && space.isShort) ? maintenance.remedyFor(folder) : undefined,
     unreplacedTopics: () => maintenance.unreplacedTopics(),

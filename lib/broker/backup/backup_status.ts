@@ -1,7 +1,7 @@
 /** Reports on a cluster's backups, for `kaas backup status` and as metrics. */
 
 import type { BackupLeader } from "../../backup/backup_leader.ts";
-import { neededRepositories } from "../../backup/backup_state.ts";
+import { formerRepositories, neededRepositories } from "../../backup/backup_state.ts";
 import type { BackupSummary } from "../../backup/repository/repository.ts";
 import { counter, gauge, type Metric } from "../../base/observability/metric.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
@@ -64,7 +64,7 @@ export class BackupStatus {
           : [],
       ],
       neededUrls: neededRepositories(state, url),
-      formerUrls: state.ancestors,
+      formerUrls: formerRepositories(state, url),
       pins: Object.keys(state.seenPins).map((key) => `${url}/${key}`),
       erasureMs: Math.min(config.get("backup.retention.ms") + 2 * gcIntervalMs(config), MAX_ERASURE_MS),
     };

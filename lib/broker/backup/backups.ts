@@ -2,7 +2,7 @@
 
 import type { Assessment, AssessmentQuery } from "../../backup/assessment.ts";
 import { BackupLeader } from "../../backup/backup_leader.ts";
-import { backupStateFile, repositoryUrl } from "../../backup/backup_state.ts";
+import { repositoryUrl } from "../../backup/backup_state.ts";
 import type { BackupParams } from "../../backup/base_backups.ts";
 import { PIN_RENEWAL_MS } from "../../backup/pins.ts";
 import { SharedProgress } from "../../backup/repository/progress.ts";
@@ -27,14 +27,14 @@ import { errorText } from "../../base/observability/logger.ts";
 import type { Metric } from "../../base/observability/metric.ts";
 import type { Session } from "../../cluster/membership/session.ts";
 import type { DataFolders } from "../../cluster/topics/data_folders.ts";
-import { Erasures } from "../../cluster/topics/erasures.ts";
+import { ErasureList } from "../../cluster/topics/erasure_list.ts";
 import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { FolderTopicStore } from "../../cluster/topics/topic_store.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import type { InterBrokerConnections } from "../../network/client/broker_connections.ts";
-import { ignoreLost, StoreError } from "../../storage/remote/object_store.ts";
-import { ignoreDiskError } from "../../volume/disk/disk.ts";
+import { ignoreLost } from "../../storage/remote/object_store.ts";
 import type { Platform } from "../../volume/platform.ts";
+import type { VolumeFormat } from "../../volume/state/format_version.ts";
 import type { Cluster } from "../partitions/leadership/cluster_view.ts";
 import type { Partition } from "../partitions/partition.ts";
 import type { PartitionChanges } from "../partitions/partition_changes.ts";
@@ -50,6 +50,7 @@ import type { JournalOwners } from "./snapshots/cluster_cut.ts";
 import { isSettling, retryDuringFailover, unavailable } from "./snapshots/failures.ts";
 import type { Progress } from "./snapshots/jobs.ts";
 import { Snapshots } from "./snapshots/snapshots.ts";
+import type { TopicCopies } from "./snapshots/topic_copies.ts";
 import { TopicRecovery } from "./snapshots/topic_recovery.ts";
 import { StoreCheck } from "./store_check.ts";
 import { type RestoreOrder, TopicRestore, type TopicRestoreReport } from "./topic_restore.ts";
@@ -71,6 +72,7 @@ export interface BackupsOptions extends Platform {
   readonly clusterId: string;
   readonly dataFolder: string;
   readonly folders: DataFolders;
+  readonly format: VolumeFormat;
   readonly session: Session;
   readonly cluster: Cluster;
   readonly topics: Topics;
@@ -81,6 +83,7 @@ export interface BackupsOptions extends Platform {
   readonly stores: Stores;
   readonly snapshots: Snapshots;
   readonly recovery: TopicRecovery;
+  readonly copies: TopicCopies;
   /** The connections for the steps of incremental backups. */
   readonly connections: Pick<InterBrokerConnections, "call">;
 }
@@ -118,6 +121,8 @@ export class Backups {
   #ownershipCheckMs = -Infinity;
   /** Whether the state was read since this broker became the controller. */
   #isLoaded = false;
+  /** Whether the ownership of the repository was checked since then. */
+  #isChecked = false;
   #isStopped = false;
   #erasedMs: number | undefined;
 
@@ -159,6 +164,18 @@ export class Backups {
       logger,
       config,
       clusterId,
+      format: options.format,
+      site() {
+        const all = cluster.registered();
+        const hostsOf = (some: typeof all) => [
+          ...new Set(some.flatMap(({ record }) => record.listeners.map(({ host }) => host))),
+        ];
+        return {
+          nodeId,
+          hosts: hostsOf(all),
+          liveHosts: hostsOf(all.filter(({ record }) => cluster.isAlive(record.nodeId))),
+        };
+      },
       stores,
       snapshots: {
         store: snapshots.store,
@@ -185,6 +202,7 @@ export class Backups {
       stores,
       snapshots,
       recovery,
+      copies: options.copies,
       backupLeader,
     });
   }
@@ -264,21 +282,13 @@ export class Backups {
     });
   }
 
-  /** Resolves when the repository has the erasures of a topic. Any broker may call this. */
-  async storeErasures(topic: string): Promise<void> {
-    const { disk, clock, config, dataFolder, stores } = this.options;
-    if ((await new Erasures(disk, dataFolder).names(topic)).length === 0) return;
-    // Without a state, there is no repository yet. The first backup then uploads them.
-    const state = await backupStateFile(disk, dataFolder).readOrThrow();
-    const url = state && state.replacedTimeline === undefined && repositoryUrl(config, state);
-    if (!url) return;
-    if (url === state.url && await stores.isAway(url)) throw new StoreError("unavailable", url);
-    await stores.uploadErasures(url, dataFolder);
-    // A former repository with another name may be that of a cluster which goes on, and must keep its records.
-    for (const former of state.ancestors.filter((one) => one.endsWith(`/${state.name}`))) {
-      await stores.isAway(former).then((isAway) => isAway ? undefined : stores.uploadErasures(former, dataFolder))
-        .catch(ignoreDiskError);
-    }
+  /** On the controller, resolves when the repository has the cluster's erasures. A successor uploads them unasked. */
+  async storeErasures(): Promise<void> {
+    const { disk, clock, dataFolder } = this.options;
+    if (!this.#isBackupLeader || (await new ErasureList(disk, dataFolder).names()).length === 0) return;
+    await this.#load();
+    if (!this.#isChecked) await this.#backupLeader.checkOwnership();
+    await this.#backupLeader.storeErasures();
     this.#erasedMs = clock.wallMs();
     await this.#writeHeartbeat();
   }
@@ -332,6 +342,7 @@ export class Backups {
   /** Checks who owns the repository. Failures are left for the next backup or garbage collection to report. */
   async #checkOwnership(): Promise<void> {
     const hasSucceeded = await this.#backupLeader.checkOwnership().then(() => true, () => false);
+    this.#isChecked ||= hasSucceeded;
     const { replacedTimeline, leftUrl, uninformedUrl } = this.#backupLeader.state!;
     const retryMs = replacedTimeline === undefined ? RETRY_MS : URGENT_MS;
     const isDone = hasSucceeded && this.#backupLeader.pinProblems.length === 0 && !leftUrl && !uninformedUrl;
@@ -394,7 +405,7 @@ export class Backups {
 
   /** Marks the loaded state as stale, because another broker is the controller and may change it. */
   #unload(): void {
-    this.#isLoaded = false;
+    this.#isLoaded = this.#isChecked = false;
     this.#ownershipCheckMs = -Infinity;
   }
 

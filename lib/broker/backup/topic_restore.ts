@@ -5,6 +5,7 @@ import type { BackupLeader } from "../../backup/backup_leader.ts";
 import { findBackups } from "../../backup/catalog.ts";
 import { renewPins } from "../../backup/pins.ts";
 import { SharedProgress } from "../../backup/repository/progress.ts";
+import { REQUESTS_AT_ONCE } from "../../backup/repository/repository.ts";
 import type { RestoreReport } from "../../backup/restore.ts";
 import { incrementCountOf, RestoreSource } from "../../backup/restore_source.ts";
 import type { RetentionReport } from "../../backup/restored_settings.ts";
@@ -12,10 +13,11 @@ import { snapshotIdOf } from "../../backup/snapshots/snapshot_store.ts";
 import { readCoordinators } from "../../backup/snapshots/stored_coordinators.ts";
 import type { Stores } from "../../backup/store_work.ts";
 import { requirePoint, RESTORE_SAMPLE_BYTES, SAMPLE_BYTES } from "../../backup/verdict.ts";
+import { mapLimited } from "../../base/async/map_limited.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
 import type { DataFolders } from "../../cluster/topics/data_folders.ts";
-import type { Topics } from "../../cluster/topics/topic_registry.ts";
+import { definitionOf, type Topics } from "../../cluster/topics/topic_registry.ts";
 import type { FolderTopicStore } from "../../cluster/topics/topic_store.ts";
 import { storeUrl } from "../../config/backup_settings.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
@@ -26,15 +28,16 @@ import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import type { Platform } from "../../volume/platform.ts";
 import type { Progress } from "./snapshots/jobs.ts";
 import type { Snapshots } from "./snapshots/snapshots.ts";
+import { keptBy, type KeptRecords, type TopicCopies } from "./snapshots/topic_copies.ts";
 import type { InstalledTopic, TopicRecovery } from "./snapshots/topic_recovery.ts";
 
 export type RestoreOrder = Omit<ValueOf<typeof restoreTopicRequest>, "jobId">;
 
 export interface TopicRestoreReport extends RestoreReport, Pick<InstalledTopic, "former"> {
-  /** The ID that the topic has in the backup. */
-  readonly sourceId: string;
-  /** By partition. Empty if nothing was done, and no topic would be replaced. */
-  readonly endOffsets: readonly number[];
+  /** By partition. Empty if no topic would be replaced. */
+  readonly kept: readonly KeptRecords[];
+  /** The last time at which the backup has an earlier topic of that name, in wall-clock ms; null if it has none. */
+  readonly earlierTopicMs: number | null;
 }
 
 export interface TopicRestoreOptions extends Pick<Platform, "disk" | "clock" | "random"> {
@@ -46,6 +49,7 @@ export interface TopicRestoreOptions extends Pick<Platform, "disk" | "clock" | "
   readonly stores: Stores;
   readonly snapshots: Snapshots;
   readonly recovery: TopicRecovery;
+  readonly copies: TopicCopies;
   /** Must have loaded its state. */
   readonly backupLeader: Pick<BackupLeader, "state" | "update">;
 }
@@ -65,6 +69,7 @@ export class TopicRestore {
     const { backup: { url, ...backup }, topics: [topic], takenMs, lacks, unreadBytes } = point;
     const { newName: name, configs } = params;
     const replaces = params.replaces ? topics.get(name) : undefined;
+    const earlierTopicMs = await stores.earlierTopicMs(point);
     const report = (retention: RetentionReport, more: Partial<TopicRestoreReport> = {}): TopicRestoreReport => ({
       url,
       id: backup.id,
@@ -75,8 +80,8 @@ export class TopicRestore {
       clusterId,
       topics: [{ topic: name, partitions: topic.partitionCount, retention }],
       pinProblem: null,
-      sourceId: topic.topicId,
-      endOffsets: [],
+      kept: [],
+      earlierTopicMs,
       former: null,
       ...more,
     });
@@ -89,10 +94,15 @@ export class TopicRestore {
     const pinProblem = params.validateOnly || url === own ? null : await this.#pin(point.backup);
     const source = await RestoreSource.open({ disk, stores }, point);
     await source.writeClusterFiles(snapshots.store.folderOf(scratch));
-    const endOffsets = Array.from({ length: topic.partitionCount }, (_, at) => source.endOffsetOf(topic.topicId, at));
-    if (params.validateOnly) return report(planned, { endOffsets });
-
     const { committing, offsets: stored } = await readCoordinators(disk, snapshots.store.folderOf(scratch), topic);
+    const present = replaces ? await this.options.copies.liveLogs(definitionOf(replaces)) : [];
+    const kept = await mapLimited(
+      [...present.slice(0, topic.partitionCount).entries()],
+      REQUESTS_AT_ONCE,
+      async ([index, { history }]) => keptBy(await source.describePartition(topic, index, committing), history),
+    );
+    if (params.validateOnly) return report(planned, { kept });
+
     const offsets = stored.map((one) => {
       const endOffset = source.endOfOlder(topic.name, one.partition);
       return one.offset > endOffset ? { ...one, offset: endOffset } : one;
@@ -102,8 +112,7 @@ export class TopicRestore {
     const { retention, former } = await recovery.install({
       name,
       topic,
-      sourceId: topic.topicId,
-      erasedFrom: { name: topic.name, root: snapshots.store.folderOf(scratch) },
+      source: { topic, isClone: name !== topic.name, root: snapshots.store.folderOf(scratch) },
       configs,
       replaces,
       progress,
@@ -115,7 +124,7 @@ export class TopicRestore {
         if (lacks.gaps.some(({ cause }) => cause === "vanished")) await topicStore.deletion.recordDeletion(topic);
       },
     });
-    return report(retention, { pinProblem, endOffsets, former });
+    return report(retention, { pinProblem, kept, former });
   }
 
   /** Keeps another cluster's backup from expiring. Resolves to why that has failed, or to null. */

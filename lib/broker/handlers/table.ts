@@ -30,15 +30,18 @@ import {
 import {
   abortTransactionsHandler,
   cloneTopicHandler,
+  findCopiesHandler,
   importTopicsHandler,
   listDeletedTopicsHandler,
   mayClone,
+  mayDescribe,
   mayImport,
   mayPurge,
   mayRestore,
   mayUndelete,
   purgeTopicHandler,
   restoreOffsetsHandler,
+  tryUndeleteHandler,
   undeleteTopicHandler,
 } from "./backup/topic_recovery.ts";
 import { alterPartitionReassignmentsHandler } from "./cluster/alter_partition_reassignments.ts";
@@ -220,7 +223,9 @@ export function handlersOf(broker: Broker): GuardedHandler[] {
     guard(createSnapshotHandler(broker), onCluster("Alter")),
     guard(deleteSnapshotHandler(broker), onCluster("Alter")),
     guard(listDeletedTopicsHandler(broker), perItem),
+    guard(findCopiesHandler(broker), mayDescribe),
     guard(purgeTopicHandler(broker), mayPurge),
+    guard(tryUndeleteHandler(broker), mayDescribe),
     guard(undeleteTopicHandler(broker), mayUndelete),
     guard(cloneTopicHandler(broker), mayClone),
     guard(importTopicsHandler(broker), onCluster("Alter"), mayImport),

@@ -8,7 +8,7 @@ import { readGeneration } from "../../cluster/membership/generation_file.ts";
 import type { Membership } from "../../cluster/membership/membership.ts";
 import { backedUpOffsetsReader } from "../../cluster/topics/backed_up_offsets.ts";
 import type { DataFolders } from "../../cluster/topics/data_folders.ts";
-import { Erasures } from "../../cluster/topics/erasures.ts";
+import { ErasureList, livingTopicOf } from "../../cluster/topics/erasure_list.ts";
 import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { FolderTopicStore } from "../../cluster/topics/topic_store.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
@@ -23,6 +23,7 @@ import { WAL_LIMITS } from "../../storage/wal/write_ahead_log.ts";
 import { DiskError } from "../../volume/disk/disk.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import type { Platform } from "../../volume/platform.ts";
+import type { VolumeFormat } from "../../volume/state/format_version.ts";
 import type { BatchThread } from "./batch_thread.ts";
 import type { Partition, PartitionsOptions } from "./partition.ts";
 import { PartitionChanges } from "./partition_changes.ts";
@@ -35,6 +36,7 @@ export interface CreateStorageOptions {
   readonly config: BrokerConfig;
   readonly dataFolder: string;
   readonly folders: DataFolders;
+  readonly format: VolumeFormat;
   readonly guardedDisk: GuardedDisk;
   readonly membership: WalOwner & Pick<Membership, "isValid"> & { readonly report: Pick<BrokerReport, "release"> };
   readonly topicStore: FolderTopicStore;
@@ -54,6 +56,7 @@ export interface PartitionStorage {
   readonly moves: PartitionMoves;
   /** The partitions that wait to be healed. */
   readonly suspects: Set<Partition>;
+  readonly erasures: ErasureList;
   readonly erasing: PartitionsOptions["erasing"];
   readonly changes: PartitionChanges<Partition>;
 }
@@ -61,7 +64,7 @@ export interface PartitionStorage {
 /** Creates storage that has no partitions until the first assignment. @throws {DiskError} */
 export async function createStorage(platform: Platform, options: CreateStorageOptions): Promise<PartitionStorage> {
   const { disk, clock, logger } = platform;
-  const { config, dataFolder, folders, guardedDisk, membership, topicStore, topics } = options;
+  const { config, dataFolder, folders, format, guardedDisk, membership, topicStore, topics } = options;
   const { barrier, batchThread, yielder, remote } = options;
   // Each data folder has its own tails and write-ahead log.
   const sizes = bufferSizes(config, folders.paths.length);
@@ -80,7 +83,11 @@ export async function createStorage(platform: Platform, options: CreateStorageOp
   const checkpoints = new CheckpointScheduler(clock, SCAN_BUDGET_BYTES / config.workers);
   const moves = new PartitionMoves(clock);
   const suspects = new Set<Partition>();
-  const erasing = { recordedIn: ({ topic, index }: Partition) => new Erasures(disk, dataFolder).listOf(topic, index) };
+  const erasures = new ErasureList(disk, dataFolder);
+  await erasures.names();
+  const erasing: PartitionsOptions["erasing"] = {
+    exchange: (partition, log, own) => erasures.exchange(livingTopicOf(topics, partition), partition.index, log, own),
+  };
   const changes = new PartitionChanges<Partition>(clock, barrier);
   const stalls = new StallBackoff(clock, membership.report);
   guardedDisk.descriptors.cache = resources.handles;
@@ -90,6 +97,7 @@ export async function createStorage(platform: Platform, options: CreateStorageOp
       : { changes, offsetsOf: backedUpOffsetsReader(disk, clock, dataFolder) },
     suspects,
     erasing,
+    format,
     moves,
     disk,
     clock,
@@ -105,7 +113,7 @@ export async function createStorage(platform: Platform, options: CreateStorageOp
     barrier,
     onStalled: (partition) => stalls.stalled(partition, () => membership.isValid()),
   });
-  return { partitions, resources, checkpoints, wals, moves, suspects, erasing, changes };
+  return { partitions, resources, checkpoints, wals, moves, suspects, erasures, erasing, changes };
 }
 
 /** Returns a function that gives the current log settings of a topic, or the defaults if it is unknown. */

@@ -8,7 +8,7 @@ import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import type { MachineIdentity, MachineLocks } from "../../volume/disk/machine.ts";
 import { clusterFolderOf, clusterPath } from "../../volume/layout.ts";
 import type { Platform } from "../../volume/platform.ts";
-import { FORMAT_VERSION, requireKnownFormat } from "../../volume/state/format_version.ts";
+import { FORMAT_VERSION, OLDEST_PEER_FORMAT, requireKnownFormat } from "../../volume/state/format_version.ts";
 import { formatOf, type LeaseRecord, parseLease } from "../lease/lease.ts";
 import { LeaseWatch } from "../lease/lease_watch.ts";
 import { type AssignmentFile, lastAssignment } from "../membership/assignment_file.ts";
@@ -84,8 +84,8 @@ export function watchBrokers(view: VolumeView): LeaseWatch<BrokerRecord> {
     durationMs,
     parse(json) {
       const record = parseBrokerRecord(json);
-      // A broker that cannot read the volume's format must never lead, whatever its lease says.
-      return formatOf(record) < FORMAT_VERSION ? { ...record, released: true } : record;
+      // A broker that is too old to be a peer must never lead, whatever its lease says.
+      return formatOf(record) < OLDEST_PEER_FORMAT ? { ...record, released: true } : record;
     },
     isGone: (record) => isGone(view, record.nodeId, record),
   });

@@ -8,11 +8,19 @@
  * So at least one of the two sees the other. `cluster.json` gets the format last, and only then may the format be used.
  */
 
+import { CoalescedTask } from "../../base/async/coalesced_task.ts";
 import { sleep } from "../../base/clock.ts";
+import { type Component, polling } from "../../base/lifecycle.ts";
 import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
 import { clusterFolderOf, entryPath } from "../../volume/layout.ts";
-import { announcementPath, requireKnownFormat } from "../../volume/state/format_version.ts";
+import {
+  announcementPath,
+  FORMAT_VERSION,
+  OLDEST_PEER_FORMAT,
+  requireKnownFormat,
+  type VolumeFormat,
+} from "../../volume/state/format_version.ts";
 import { formatOf, type LeaseRecord, parseLease } from "../lease/lease.ts";
 import { LeaseWatch } from "../lease/lease_watch.ts";
 import { brokersFolder } from "../membership/membership.ts";
@@ -22,6 +30,8 @@ import { controllersFolder, type VolumeView } from "./create_controller.ts";
 const OLDEST_PEER = "0.8.0";
 /** Its leases name no version. Those of earlier releases are refused for their format. */
 const FIRST_OF_FORMAT_4 = "0.8.0";
+
+const RAISE_RETRY_MS = 2000;
 
 type Volume = Pick<VolumeView, "disk" | "clock" | "dataFolder" | "durationMs">;
 
@@ -35,6 +45,25 @@ export class OlderVersionError extends Error {
         "stop all brokers and controllers of that version first",
     );
   }
+}
+
+/**
+ * Raises the format to {@link FORMAT_VERSION}, unless processes of the previous release are running. Once started, the result
+ * then does so when the last of them has gone.
+ * @throws like {@link raiseFormat}
+ */
+export async function upgradeFormat(volume: Volume): Promise<VolumeFormat & Partial<Component>> {
+  const format = { isCurrent: false };
+  async function attempt(): Promise<void> {
+    format.isCurrent ||= await raiseFormat(volume, FORMAT_VERSION).then(() => true, async (error) => {
+      const present = error instanceof OlderVersionError && await requireKnownFormat(volume.disk, volume.dataFolder);
+      return present === OLDEST_PEER_FORMAT ? false : Promise.reject(error);
+    });
+  }
+  await attempt();
+  if (format.isCurrent) return format;
+  const attempts = new CoalescedTask(() => attempt().catch(() => {}));
+  return Object.assign(format, polling(volume.clock, RAISE_RETRY_MS, () => void attempts.run("")));
 }
 
 /**

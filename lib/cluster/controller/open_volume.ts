@@ -1,16 +1,17 @@
 /** The first step of every broker and controller: opens the data folders, and initializes or upgrades them. */
 import type { Clock, Random } from "../../base/clock.ts";
+import type { Component } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/observability/logger.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { dataFoldersOf, isCordoned } from "../../config/data_folder_settings.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import { clusterFolderOf } from "../../volume/layout.ts";
-import { FORMAT_VERSION, requireKnownFormat } from "../../volume/state/format_version.ts";
+import { requireKnownFormat, type VolumeFormat } from "../../volume/state/format_version.ts";
 import { clusterIdOf } from "../membership/cluster_id.ts";
 import { brokersFolder } from "../membership/membership.ts";
 import { DataFolders } from "../topics/data_folders.ts";
-import { raiseFormat } from "./format_upgrade.ts";
+import { upgradeFormat } from "./format_upgrade.ts";
 import { refuseKafkaFolders, requireCluster, requireSharedFolder } from "./startup_checks.ts";
 
 /** An opened volume. */
@@ -19,6 +20,7 @@ export interface Volume {
   readonly dataFolder: string;
   readonly clusterId: string;
   readonly folders: DataFolders;
+  readonly format: VolumeFormat & Partial<Component>;
 }
 
 /**
@@ -43,7 +45,7 @@ export async function openVolume(
   await disk.syncFolder(dataFolder);
   disk.neverRecreate(clusterFolder);
   await requireSharedFolder(options);
-  await raiseFormat({ disk, clock, dataFolder, durationMs: config.get("broker.session.timeout.ms") }, FORMAT_VERSION);
+  const format = await upgradeFormat({ disk, clock, dataFolder, durationMs: config.get("broker.session.timeout.ms") });
   const wanted = config.get("cluster.id");
   const clusterId = await clusterIdOf({ disk, random, logger, clusterFolder }, wanted);
   if (wanted !== null && wanted !== clusterId) {
@@ -58,5 +60,5 @@ export async function openVolume(
     isFull: (path) => disk.spaceAt(path).refusal !== null,
     hasHang: (path) => disk.threadsAt(path).hungCount > 0,
   });
-  return { dataFolder, clusterId, folders };
+  return { dataFolder, clusterId, folders, format };
 }

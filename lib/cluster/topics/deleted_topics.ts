@@ -30,6 +30,7 @@ export const topicDefinition = z.object({
   config: z.record(z.string(), z.unknown()),
   /** See `StoredTopic`. */
   origins: z.array(z.string()).readonly().optional(),
+  lifeId: z.guid().optional(),
 });
 export type TopicDefinition = z.infer<typeof topicDefinition>;
 

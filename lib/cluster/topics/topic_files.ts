@@ -1,7 +1,8 @@
 /**
  * The folders and files of topics on the volume:
  *
- *     DATA/<topic>/.topic-id.json     {"topicId": "<uuid>"}, "replicationFactor" if it is above 1, "origins", "hasConfig"
+ *     DATA/<topic>/.topic-id.json     {"topicId": "<uuid>"}, "replicationFactor" if it is above 1, "origins", "lifeId",
+ *                                     "hasConfig"
  *     DATA/<topic>/.config.json       the topic's overrides; may be missing unless "hasConfig"
  *     DATA/<topic>/.*.json.copy       copies of those two
  *     DATA/<topic>/.deleting          the topic is deleted, but open files keep its folder from being renamed
@@ -32,6 +33,11 @@ export interface StoredTopic {
   readonly replicationFactor?: number | undefined;
   /** The names of the topics that its records were cloned from, also through other clones. */
   readonly origins?: readonly string[] | undefined;
+  /**
+   * What stays the same when the topic is undeleted or restored, and so gets another ID. An erasure holds for all copies of
+   * a topic with the same life. No two live topics share one. Default: the topic's ID.
+   */
+  readonly lifeId?: string | undefined;
   /** The content of its `.config.json`; null if that and its copy are damaged, and absent if they do not exist. */
   readonly config?: StoredConfig | null;
   /** Whether the topic's `.config.json` was ever written. */
@@ -64,6 +70,7 @@ const idSchema = z.object({
   topicId: z.string().regex(UUID),
   replicationFactor: z.int().positive().optional(),
   origins: z.array(z.string()).readonly().optional(),
+  lifeId: z.string().regex(UUID).optional(),
   hasConfig: z.boolean().optional(),
 });
 
@@ -122,13 +129,14 @@ export async function writeTopicFiles(disk: Disk, folder: string, topic: TopicPr
 export function topicFiles(
   disk: Disk,
   folder: string,
-  { topicId, replicationFactor = 1, origins, config }: TopicProperties,
+  { topicId, replicationFactor = 1, origins, lifeId, config }: TopicProperties,
 ): ReturnType<JsonFile<unknown>["replacements"]> {
   const hasConfig = Object.keys(config ?? {}).length > 0;
   const id = {
     topicId,
     ...replicationFactor > 1 && { replicationFactor },
     ...origins && { origins },
+    ...lifeId && { lifeId },
     ...hasConfig && { hasConfig },
   };
   return [

@@ -44,6 +44,7 @@ export interface TopicPlan {
   readonly leaders: ManualLeaders;
   /** See `StoredTopic`. */
   readonly origins?: readonly string[] | undefined;
+  readonly lifeId?: string | undefined;
   /** For a topic that does not begin empty. */
   readonly content?: TopicContent & {
     /** The id of a topic of that name, which is deleted in the same change, so that no client creates it in between. */

@@ -63,8 +63,9 @@ export interface Topic {
   readonly partitionCount: number;
   /** The factor at creation; 1 if absent. The assignment has the current replica lists. */
   readonly replicationFactor?: number | undefined;
-  /** See {@link StoredTopic.origins}. */
+  /** For these two, see {@link StoredTopic}. */
   readonly origins?: readonly string[] | undefined;
+  readonly lifeId?: string | undefined;
   readonly overrides: TopicOverrides;
   /** The values in effect: overrides over the broker's defaults. */
   readonly settings: TopicSettingValues;
@@ -462,13 +463,13 @@ export class Topics {
 
   /** Writes a new topic, unless another broker takes its name first. */
   async #write(plan: TopicPlan, leftMs: () => number): Promise<Topic | Refusal> {
-    const { name, partitionCount, replicationFactor, origins, overrides, content } = plan;
+    const { name, partitionCount, replicationFactor, origins, lifeId, overrides, content } = plan;
     if (leftMs() <= 0) throw new ChangeTimeoutError(name);
     const noRoom = this.#refusalIfFull();
     if (noRoom !== null) return noRoom;
     const config = overridesToJson(overrides);
     const partitions = range(0, partitionCount);
-    const stored = { name, topicId: this.newId(), replicationFactor, origins, config, partitions };
+    const stored = { name, topicId: this.newId(), replicationFactor, origins, lifeId, config, partitions };
     const publishOnce = (publish: (fence: ChangeFence) => Promise<void>) =>
       this.#exclusively(name, leftMs(), async (fence) => {
         if (content?.replaces !== undefined) {
@@ -661,9 +662,9 @@ export class Topics {
   }
 
   #snapshotOf(
-    { name, topicId, replicationFactor = 1, origins }: Pick<
+    { name, topicId, replicationFactor = 1, origins, lifeId }: Pick<
       Topic,
-      "name" | "topicId" | "replicationFactor" | "origins"
+      "name" | "topicId" | "replicationFactor" | "origins" | "lifeId"
     >,
     partitionCount: number,
     overrides: TopicOverrides,
@@ -672,7 +673,8 @@ export class Topics {
     const settings = overrides.size > 0
       ? effectiveSettings(overrides, config)
       : this.#defaults ??= effectiveSettings(overrides, config);
-    return { name, topicId, partitionCount, replicationFactor, ...origins && { origins }, overrides, settings };
+    const past = { ...origins && { origins }, ...lifeId && { lifeId } };
+    return { name, topicId, partitionCount, replicationFactor, ...past, overrides, settings };
   }
 
   #put(topic: Topic): void {
@@ -727,7 +729,7 @@ export class Topics {
 }
 
 export function definitionOf(
-  { name, topicId, partitionCount, replicationFactor = 1, origins, overrides }: Topic,
+  { name, topicId, partitionCount, replicationFactor = 1, origins, lifeId, overrides }: Topic,
 ): TopicDefinition {
   return {
     name,
@@ -736,6 +738,7 @@ export function definitionOf(
     replicationFactor,
     config: overridesToJson(overrides),
     ...origins && { origins },
+    ...lifeId && { lifeId },
   };
 }
 

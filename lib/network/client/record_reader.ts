@@ -41,7 +41,9 @@ export type Position =
 export type Isolation = "read_committed" | "read_uncommitted";
 
 /** A record and where it is from. Its bytes are views into the response. */
-export interface ReadRecord extends BatchRecord, TopicPartition {}
+export interface ReadRecord extends BatchRecord, TopicPartition {
+  readonly producerId?: number;
+}
 
 /** What is left to read of a partition. */
 export interface Range extends TopicPartition {
@@ -213,12 +215,22 @@ export function* recordsIn(
     } else if (!isTransactional(bytes, at) || !aborting.has(producerId(bytes, at))) {
       const cursor = openRecords(bytes, at);
       if (cursor instanceof RecordsFault) throw damage(cursor.message);
+      const id = producerId(bytes, at);
       while (cursor.next() && cursor.offset < endOffset) {
         const { offset, timestamp } = cursor;
         if (offset < range.offset) continue;
         range.offset = offset + 1;
         const headers = cursor.headers(maxHeaders);
-        yield { topic, partition, offset, timestamp, key: cursor.key(), value: cursor.value(), headers };
+        yield {
+          topic,
+          partition,
+          offset,
+          timestamp,
+          key: cursor.key(),
+          value: cursor.value(),
+          headers,
+          producerId: id,
+        };
       }
       if (cursor.fault !== null) throw damage(cursor.fault.message);
     }

@@ -81,13 +81,13 @@ export const listDeletedTopicsResponse = response(914, "ListDeletedTopics", {
       deletedBy: string().nullable(0).default(null).tagged(0, 0),
       /** Those in its segments. Measured only if several have the name; otherwise -1. */
       bytes: int64().default(-1).tagged(1, 0),
-      /** The names of the topics that its records were cloned from. */
-      origins: array(string()).tagged(2, 0),
     }),
   ),
-  /** The live topics that have such origins. */
-  clones: array(struct({ name: string(), origins: array(string()) })).tagged(0, 0),
 });
+
+/** Compares a topic with its copies on the volume; see `lib/broker/backup/snapshots/topic_copies.ts`. */
+export const findCopiesRequest = request(925, "FindCopies", { ...job, topic: string() });
+export const findCopiesResponse = response(925, "FindCopies", {});
 
 /** Settings for a topic that comes back, over its former settings. */
 const configs = array(struct({ name: string(), value: string() })).default([]);
@@ -107,6 +107,10 @@ export const undeleteTopicRequest = request(916, "UndeleteTopic", {
   configs,
 });
 export const undeleteTopicResponse = response(916, "UndeleteTopic", {});
+
+/** Says which records `newName` would keep if the deleted topic replaced it. Changes nothing. */
+export const tryUndeleteRequest = request(926, "TryUndelete", { ...job, ...deletedTopic, newName: string() });
+export const tryUndeleteResponse = response(926, "TryUndelete", {});
 
 /** A clone that has the name of its source replaces it: that is a restore. */
 export const cloneTopicRequest = request(917, "CloneTopic", {

@@ -16,8 +16,10 @@ import { advanceLogStartOffset, cutFilesOf } from "../log/log_trim.ts";
 import { download, type SegmentChangeParts } from "../log/tiering.ts";
 import type { Segment } from "../segment/segment.ts";
 import {
+  ascending,
   erasedFile,
   type ErasedRecords,
+  type ErasingLog,
   isListed,
   joined,
   NONE_ERASED,
@@ -52,30 +54,28 @@ export interface ErasurePlan {
 
 /** The asynchronous methods throw `KafkaError` or `DiskError`. */
 export class LogEraser {
-  /** The offsets at which reads have met erased records, although they are not pending. */
-  readonly #returned = new Set<number>();
-
-  /** Set until {@link check} has searched all that can be read. */
-  #awaitsCheck: boolean;
-
-  constructor(private readonly parts: EraserParts, private erased: ErasedRecords) {
-    this.#awaitsCheck = erased.isUnchecked;
-  }
+  constructor(private readonly parts: EraserParts, public erased: ErasedRecords) {}
 
   get hasPending(): boolean {
-    return this.erased.isUnchecked || this.erased.pending.length + this.#returned.size > 0;
+    return this.erased.check !== "done" || this.erased.pending.length > 0;
+  }
+
+  get log(): ErasingLog {
+    const { manifest: { history }, logStartOffset: firstOffset, logEndOffset: endOffset } = this.parts.state;
+    return { history, offsets: { firstOffset, endOffset } };
   }
 
   read(request: ReadRequest): ReadOutcome | Promise<ReadOutcome> {
     const { state, reader, onPending } = this.parts;
-    if (this.#awaitsCheck && state.config.compacts && state.refusal() === null) {
+    if (this.erased.check === "due" && state.config.compacts && state.refusal() === null) {
       onPending();
       return { kind: "refused", errorCode: ErrorCode.KAFKA_STORAGE_ERROR };
     }
     return andThen(reader.read(request), (read) =>
       servedWithout(this.erased, read, request, (offsets) => {
         if (this.hasPending) return;
-        for (const offset of offsets) this.#returned.add(offset);
+        // Somebody has put an old file back.
+        this.erased = { ...this.erased, pending: offsets };
         onPending();
       }));
   }
@@ -83,7 +83,7 @@ export class LogEraser {
   /** Changes nothing. @param wanted ascending */
   async plan(wanted: readonly number[], includesDeleted: boolean): Promise<ErasurePlan> {
     const { state, state: { segments }, exclusively } = this.parts;
-    const found = await findRecords(this.parts, { offsets: wanted, addsOlder: state.config.compacts });
+    const found = await findRecords(this.parts, { offsets: wanted, withOlder: state.config.compacts ? wanted : [] });
     const kept = { firstOffset: state.logStartOffset, endOffset: Infinity };
     const all = found.offsets.length > 0 ? joined([this.erased, found], kept) : recordsIn(this.erased, kept);
     if (all.offsets.length > MAX_ERASED_RECORDS) {
@@ -102,31 +102,33 @@ export class LogEraser {
     return { added: found, offsets: [...new Set(all.offsets)].filter((offset) => named.has(offset)), cutFiles };
   }
 
-  /** Durably lists the records, and removes the `.cut-<number>` files. */
-  async accept({ added, cutFiles }: ErasurePlan): Promise<void> {
+  /** Durably lists the records, and removes the `.cut-<number>` files. @param sources where the cluster lists them */
+  async accept({ added, cutFiles }: ErasurePlan, sources: readonly string[] = []): Promise<void> {
     const { fence, folder } = this.parts.state;
-    if (added.offsets.length > 0) await this.#add(added, this.erased.isUnchecked);
+    if (added.offsets.length > 0) {
+      await this.#add(added, { sources: [...new Set([...this.erased.sources, ...sources])] });
+    }
     if (cutFiles.length > 0) await fence.remove(cutFiles.map((name) => `${folder}/${name}`)).then(() => fence.sync());
   }
 
   /** Looks for older values in a compacted log that comes from a copy. Until then, that log serves no read. */
   async check(): Promise<void> {
-    if (!this.erased.isUnchecked) return;
+    const { check, offsets, pending, withOlder = offsets } = this.erased;
+    if (check === "done") return;
     const { config: { compacts }, damage, logStartOffset } = this.parts.state;
-    const found = compacts ? await this.#stillThere(this.erased.pending, true) : NONE_ERASED;
+    const found = compacts ? await this.#stillThere(pending, withOlder) : NONE_ERASED;
     // Lost records may return, and only the erased records can show which of those are older values.
     const [lost] = compacts ? rangesFrom(damage.unavailable, logStartOffset) : [];
-    const isPartial = lost?.firstOffset <= this.erased.offsets.at(-1)!;
-    if (this.#awaitsCheck || !isPartial) await this.#add(found, isPartial);
-    this.#awaitsCheck = false;
+    const isPartial = lost?.firstOffset <= withOlder.at(-1)!;
+    if (check === "due" || !isPartial) await this.#add(found, { check: isPartial ? "partial" : "done" });
     if (isPartial) throw damaged(lost.firstOffset);
   }
 
   /** Rewrites the segments that have erased records. Resolves to false if it was interrupted, and is to be repeated. */
   async apply(options: ErasingOptions): Promise<boolean> {
     const { state, state: { segments, damage }, sync, exclusively } = this.parts;
-    const pending = ascending([...this.erased.pending, ...this.#returned]);
-    const there = await this.#stillThere(pending, false);
+    const { pending } = this.erased;
+    const there = await this.#stillThere(pending, []);
     const due = new Set(there.offsets.map((offset) => segments.floor(offset)));
     if (options.includesDeleted) {
       await exclusively((rolling) => advanceLogStartOffset(state, sync, 0, rolling));
@@ -139,8 +141,7 @@ export class LogEraser {
       state.isErasing = false;
     }
     const unreached = damage.unavailable.flatMap((range) => offsetsIn(pending, range));
-    if (pending.length > unreached.length) await this.#save({ ...this.erased, pending: unreached });
-    this.#returned.clear();
+    if (pending.length > unreached.length) await this.save({ ...this.erased, pending: unreached });
     if (unreached.length > 0) throw damaged(unreached[0]);
     return true;
   }
@@ -161,18 +162,19 @@ export class LogEraser {
     return outcome.kind === "cleaned";
   }
 
-  #stillThere(offsets: readonly number[], addsOlder: boolean): Promise<RecordList> {
+  #stillThere(offsets: readonly number[], withOlder: readonly number[]): Promise<RecordList> {
     const isWanted = (record: RecordCursor) => isListed(this.erased, record);
-    return findRecords(this.parts, { offsets, isWanted, addsOlder, skipsDamage: true });
+    return findRecords(this.parts, { offsets, isWanted, withOlder, skipsDamage: true });
   }
 
-  #add(added: RecordList, isUnchecked: boolean): Promise<void> {
+  #add(added: RecordList, changes: Partial<ErasedRecords>): Promise<void> {
     const kept = { firstOffset: this.parts.state.logStartOffset, endOffset: Infinity };
     const pending = ascending([...this.erased.pending, ...added.offsets]);
-    return this.#save({ ...joined([this.erased, added], kept), pending, isUnchecked });
+    return this.save({ ...this.erased, ...joined([this.erased, added], kept), pending, ...changes });
   }
 
-  async #save(erased: ErasedRecords): Promise<void> {
+  /** Durably replaces the list. */
+  async save(erased: ErasedRecords): Promise<void> {
     const { state, state: { disk, fence, folder }, exclusively } = this.parts;
     await exclusively(async () => {
       // Healing changes the file too, and then stalls the log.
@@ -182,10 +184,6 @@ export class LogEraser {
       this.erased = erased;
     });
   }
-}
-
-function ascending(offsets: readonly number[]): number[] {
-  return [...new Set(offsets)].sort((a, b) => a - b);
 }
 
 function refusal(message: string): KafkaError {

@@ -34,21 +34,22 @@ export interface Search {
   readonly offsets: readonly number[];
   /** Of the records at those offsets; by default all. */
   isWanted?(record: RecordCursor): boolean;
-  /** Whether to add the older records of their keys, which would otherwise become the keys' values again. */
-  readonly addsOlder: boolean;
+  /** The offsets for whose keys the older records are added, which would otherwise become the keys' values again. */
+  readonly withOlder: readonly number[];
   /** Whether to pass lost offsets and batches that cannot be read, instead of failing. */
   readonly skipsDamage?: boolean;
 }
 
 /** @throws {KafkaError} @throws {DiskError} */
 export async function findRecords(log: SearchedLog, search: Search): Promise<RecordList> {
-  const { offsets, isWanted = () => true, addsOlder } = search;
-  const found = { offsets: [] as number[], stamps: [] as number[] };
+  const { offsets, isWanted = () => true } = search;
+  const withOlder = new Set(search.withOlder);
+  const found = { offsets: [] as number[], stamps: [] as number[], withOlder: [] as number[] };
   const add = (record: RecordCursor) => {
     found.offsets.push(record.offset);
     found.stamps.push(stampOf(record));
   };
-  const hasReplaced = addsOlder ? await replacesValues(log) : () => false;
+  const hasReplaced = withOlder.size > 0 ? await replacesValues(log) : () => false;
   /** The highest offset at which each key is to be erased. */
   const keys = new Map<string, number>();
   let endOffset = 0;
@@ -56,12 +57,14 @@ export async function findRecords(log: SearchedLog, search: Search): Promise<Rec
   await scan(log, search, nextWanted, (record, batch) => {
     if (nextWanted(record.offset) !== record.offset || !isWanted(record)) return;
     add(record);
-    if (record.keyLength >= 0 && hasReplaced(batch)) keys.set(keyOf(record), endOffset = record.offset);
+    if (record.keyLength < 0 || !withOlder.has(record.offset) || !hasReplaced(batch)) return;
+    keys.set(keyOf(record), endOffset = record.offset);
+    found.withOlder.push(record.offset);
   });
   await scan(log, search, (from) => from < endOffset ? from : Infinity, (record) => {
     if (record.keyLength >= 0 && record.offset < (keys.get(keyOf(record)) ?? 0)) add(record);
   });
-  return joined([found], { firstOffset: 0, endOffset: Infinity });
+  return joined([found]);
 }
 
 /** Returns whether a batch's records replace older values: not in an aborted or an open transaction. Ask in log order. */

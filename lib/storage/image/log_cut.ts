@@ -112,6 +112,7 @@ export class LogCut implements Disposable {
       ...this.#end,
       undecided: state.producers.undecided,
       logStartOffset,
+      history: state.manifest.history,
       segments,
       shares: [...shares],
       // Even if that file is lost, the backup must not take compaction for damage.

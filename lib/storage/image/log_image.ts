@@ -4,9 +4,9 @@
  */
 
 import { settleAll } from "../../base/async/settle_all.ts";
-import { intersection, type OffsetRange } from "../../base/offset_range.ts";
+import { difference, intersection, type OffsetRange, union } from "../../base/offset_range.ts";
 import { BEGUN_NAME, logFileName, segmentFileName, type SegmentName, segmentStem } from "../../partition_state.ts";
-import { setBaseOffset, setLeaderEpoch } from "../../protocol/records/batch.ts";
+import { nextOffset, setBaseOffset, setLeaderEpoch } from "../../protocol/records/batch.ts";
 import { concatenate } from "../../protocol/records/concatenate.ts";
 import { buildEndTransactionMarker } from "../../protocol/records/control.ts";
 import { writeSynced } from "../../volume/disk/atomic_replace.ts";
@@ -17,6 +17,7 @@ import { type StoredShare, writeShares } from "../log/share_store.ts";
 import { type AbortedTransaction, AbortedTransactions } from "../segment/aborted_transactions.ts";
 import { Fingerprint } from "../segment/fingerprint.ts";
 import { type CleanerCheckpoint, cleanerCheckpointFile } from "../side_files/cleaner_checkpoint.ts";
+import { branched, type LogHistory } from "../side_files/log_history.ts";
 import { manifestFile } from "../side_files/manifest.ts";
 import { snapshotFile } from "../side_files/producer_snapshot.ts";
 import type { UndecidedRange } from "../side_files/producer_state.ts";
@@ -57,6 +58,7 @@ export interface LogImage {
   readonly epoch: number;
   readonly logStartOffset: number;
   readonly logEndOffset: number;
+  readonly history?: LogHistory | undefined;
   readonly segments: readonly SegmentImage[];
   /** The producer state at `logEndOffset`. */
   readonly producers: readonly ProducerEntry[];
@@ -87,6 +89,27 @@ export function boundedSegments({ segments, logEndOffset }: LogImage): BoundedSe
 
 export function offsetsOf({ logStartOffset, logEndOffset }: LogImage): OffsetRange {
   return { firstOffset: logStartOffset, endOffset: logEndOffset };
+}
+
+/** Returns the offsets that the log had lost when its image was made, and that nobody had given up. */
+export function holesOf(image: LogImage): OffsetRange[] {
+  const missing = (image.missing ?? []).map(({ baseOffset: firstOffset }) => ({
+    firstOffset,
+    endOffset: image.segments.find(({ baseOffset }) => baseOffset > firstOffset)?.baseOffset ?? Infinity,
+  }));
+  return union(
+    intersection(difference([...image.beyondRepair ?? [], ...missing], image.givenUp ?? []), offsetsOf(image)),
+  );
+}
+
+/** Returns the offset after the last record that a copy takes from its source. */
+export function copiedEndOf(image: LogImage, lastBatch: DetachOptions["lastBatch"]): number {
+  return lastBatch ? nextOffset(lastBatch) : image.logEndOffset;
+}
+
+/** Returns the history of a log whose records come from Kafka, and so are those of no other log. */
+export function importedHistory(nowMs: number): LogHistory {
+  return [[`import ${nowMs}`, 0]];
 }
 
 export const EMPTY_IMAGE: LogImage = {
@@ -158,10 +181,14 @@ export async function writeLog(
   }));
   const listed = [...segments, ...lacking].sort((a, b) => a.baseOffset - b.baseOffset);
   const indexed = listed.filter(({ mayHaveAborted }) => mayHaveAborted);
+  // The source may have records at the offsets of the markers. The first leader begins a stretch with a random ID.
+  const history = image.history?.length && detachment
+    ? branched(image.history, `end ${epoch} ${detachment.nowMs}`, copiedEndOf(image, detachment.lastBatch))
+    : image.history ?? [];
   const lastName = logNameOf({ epoch, baseOffset: logEndOffset });
   const files = [
     { path: `${folder}/${lastName}`, bytes: concatenate(batches) },
-    manifestFile(folder, { epoch, highWatermark, logStartOffset, fingerprintEpoch: epoch, others: {} }),
+    manifestFile(folder, { epoch, highWatermark, logStartOffset, fingerprintEpoch: epoch, history, others: {} }),
     snapshotFile(folder, { entries: () => producers, undecided }, {
       offset: logEndOffset,
       abortedIn: indexed.map(({ baseOffset }) => baseOffset),
@@ -213,6 +240,15 @@ export function linkingFrom(disk: Disk, prefix: string): PlaceFile {
 
 export function isInTransaction({ transactionFirstOffset }: ProducerEntry): boolean {
   return transactionFirstOffset !== -1;
+}
+
+/** Returns the transactions that a copy of the image aborts. */
+export function abortedIn(
+  { producers }: LogImage,
+  committing: DetachOptions["committing"],
+): { producerId: number; firstOffset: number }[] {
+  return producers.filter((one) => isInTransaction(one) && !committing.has(one.producerId))
+    .map(({ producerId, transactionFirstOffset }) => ({ producerId, firstOffset: transactionFirstOffset }));
 }
 
 /** Returns whether a file is an offset index or a time index, which a reader rebuilds from the segment alone. */

@@ -1,8 +1,8 @@
 /**
  * `erased.json`: the records of a partition that nobody may read again. `docs/internals/erasing.md` has the rules.
  *
- * A record is named by its offset and a *stamp*. The offset alone would not do: after a restore to an earlier time, other
- * records get the same offsets.
+ * A record is named by its offset and a *stamp*. Which logs have it follows from their histories (`log_history.ts`), and the
+ * stamp decides only where those leave a doubt.
  */
 
 import { Buffer } from "node:buffer";
@@ -16,37 +16,73 @@ import type { RecordsFault } from "../../protocol/records/fault.ts";
 import { type RecordCursor, visitRecords } from "../../protocol/records/record.ts";
 import { emptyBatch, filterBatch } from "../../protocol/records/rewrite.ts";
 import type { ReadOnlyDisk } from "../../volume/disk/disk.ts";
-import { JsonFile } from "../../volume/disk/json_file.ts";
+import { type Content, type FileReplacer, JsonFile } from "../../volume/disk/json_file.ts";
+import type { LogHistory } from "./log_history.ts";
 
-/** Two lists of one length, ascending by offset. */
+/** `offsets` and `stamps` have one length, and ascend by offset. */
 export interface RecordList {
   readonly offsets: readonly number[];
   readonly stamps: readonly number[];
+  /** The offsets, ascending, whose records take the older values of their keys along. Default: all. */
+  readonly withOlder?: readonly number[] | undefined;
 }
 
 export interface ErasedRecords extends RecordList {
   /** The offsets, ascending, whose bytes may still be in a segment. */
   readonly pending: readonly number[];
-  /** Whether the segments come from a copy, which may have older values of the keys that the list does not name. */
-  readonly isUnchecked: boolean;
+  /**
+   * The search for older values of the keys, which a copy may have although the list does not name them. While it is `due`,
+   * a compacted log serves no read. It is `partial` if lost records may still return.
+   */
+  readonly check: "due" | "partial" | "done";
+  /** The files of the cluster's list that this list includes. */
+  readonly sources: readonly string[];
 }
 
-export const NONE_ERASED: ErasedRecords = { offsets: [], stamps: [], pending: [], isUnchecked: false };
+/** What tells whether an erasure applies to a log. */
+export interface ErasingLog {
+  readonly history: LogHistory;
+  readonly offsets: OffsetRange;
+}
+
+export const NONE_ERASED: ErasedRecords = { offsets: [], stamps: [], pending: [], check: "done", sources: [] };
+const ALL_OFFSETS: OffsetRange = { firstOffset: 0, endOffset: Infinity };
 
 const numbers = z.custom<readonly number[]>((value) => Array.isArray(value) && value.every(Number.isSafeInteger));
-export const recordListSchema = z.object({ offsets: numbers, stamps: numbers });
-const schema = recordListSchema.extend({ pending: numbers, isUnchecked: z.boolean() });
+export const recordListSchema = z.object({ offsets: numbers, stamps: numbers, withOlder: numbers.optional() });
+const schema = recordListSchema.extend({
+  pending: numbers,
+  isUnchecked: z.boolean(),
+  sources: z.array(z.string()).default([]),
+});
 
-export function erasedFile(disk: ReadOnlyDisk, folder: string): JsonFile<ErasedRecords> {
-  return new JsonFile<ErasedRecords>(disk, `${folder}/${ERASED_NAME}`, schema.parse, {
-    hasCopy: true,
-    isCompact: true,
-  });
+/** A `partial` check is read back as `due`, since the next leader may have the lost records. */
+export function erasedFile(disk: ReadOnlyDisk, folder: string) {
+  const file = new JsonFile<ErasedRecords & { isUnchecked?: boolean }>(disk, `${folder}/${ERASED_NAME}`, (json) => {
+    const { isUnchecked, ...stored } = schema.parse(json);
+    return { ...stored, check: isUnchecked ? "due" : "done" };
+  }, { hasCopy: true, isCompact: true });
+  return {
+    read: (): Promise<Content<ErasedRecords>> => file.read(),
+    write: (writer: FileReplacer, erased: ErasedRecords): Promise<void> =>
+      file.write(writer, { ...erased, isUnchecked: erased.check !== "done" }),
+  };
 }
 
-/** Returns the state of a log whose segments may have any of these records again. */
-export function toReapply({ offsets, stamps }: RecordList): ErasedRecords {
-  return { offsets, stamps, pending: offsets, isUnchecked: true };
+/** Returns the state of a log whose segments may have any of its erased records again. */
+export function toReapply(erased: ErasedRecords): ErasedRecords {
+  return { ...erased, pending: erased.offsets, check: "due" };
+}
+
+/** Returns the state of a log that learns of records which were erased without it. */
+export function withAdopted(erased: ErasedRecords, adopted: RecordList): ErasedRecords {
+  const all = joined([erased, adopted]);
+  if (all.offsets.length === erased.offsets.length) return erased;
+  return { ...erased, ...all, pending: ascending([...erased.pending, ...adopted.offsets]), check: "due" };
+}
+
+export function ascending(offsets: readonly number[]): number[] {
+  return [...new Set(offsets)].sort((a, b) => a - b);
 }
 
 /**
@@ -69,18 +105,19 @@ export function isListed({ offsets, stamps }: RecordList, record: RecordCursor):
   return false;
 }
 
-export function recordsIn({ offsets, stamps }: RecordList, { firstOffset, endOffset }: OffsetRange): RecordList {
-  const bounds = [indexOf(offsets, firstOffset), indexOf(offsets, endOffset)];
-  return { offsets: offsets.slice(...bounds), stamps: stamps.slice(...bounds) };
+export function recordsIn({ offsets, stamps, withOlder = offsets }: RecordList, range: OffsetRange): RecordList {
+  const bounds = [indexOf(offsets, range.firstOffset), indexOf(offsets, range.endOffset)];
+  return { offsets: offsets.slice(...bounds), stamps: stamps.slice(...bounds), withOlder: offsetsIn(withOlder, range) };
 }
 
 /** Returns the records of all lists that lie in a range, each once. */
-export function joined(lists: readonly RecordList[], range: OffsetRange): RecordList {
+export function joined(lists: readonly RecordList[], range = ALL_OFFSETS): RecordList {
   const pairs = lists.flatMap(({ offsets, stamps }) => offsets.map((offset, at) => [offset, stamps[at]]))
     .filter(([offset]) => contains(range, offset))
     .sort((a, b) => a[0] - b[0] || a[1] - b[1])
     .filter(([offset, stamp], at, all) => offset !== all[at - 1]?.[0] || stamp !== all[at - 1][1]);
-  return { offsets: pairs.map(([offset]) => offset), stamps: pairs.map(([, stamp]) => stamp) };
+  const withOlder = offsetsIn(ascending(lists.flatMap(({ offsets, withOlder = offsets }) => withOlder)), range);
+  return { offsets: pairs.map(([offset]) => offset), stamps: pairs.map(([, stamp]) => stamp), withOlder };
 }
 
 /**

@@ -5,7 +5,7 @@ import type { StorageLogger } from "../log/log_state.ts";
 import type { StorageResources } from "../log/resources.ts";
 import type { HealingOptions } from "../repair/repair.ts";
 import type { DamageOptions } from "../segment/log_damage.ts";
-import type { RecordList } from "../side_files/erased_records.ts";
+import type { ErasedRecords, ErasingLog } from "../side_files/erased_records.ts";
 import type { StepObserver } from "./handover_steps.ts";
 
 /** What is known about a log that the previous leader has handed over. */
@@ -32,8 +32,10 @@ export interface Takeover extends DamageOptions {
   readonly isUnserved?: boolean;
   /** Without this, the takeover only records a loss. With it, the takeover may take as long as a download. */
   readonly healing?: HealingOptions | undefined;
-  /** Returns the partition's erased records from the cluster's own list. @throws {DiskError} */
-  recordedErasures?(): Promise<RecordList>;
+  /** Whether the volume's format lets a log begin a history. A log that has one always continues it. */
+  readonly beginsHistory?: boolean;
+  /** Compares the partition's erased records with the cluster's; see `ErasureList.exchange`. @throws {DiskError} */
+  exchangeErasures?(log: ErasingLog, own: ErasedRecords | null): Promise<ErasedRecords>;
   /** Returns true to end a long examination, because the leadership is ending. */
   isStopped?(): boolean;
   /** Called after each durable step. */

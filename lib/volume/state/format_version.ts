@@ -11,7 +11,14 @@ import { listIfExists } from "../disk/list_if_exists.ts";
 import { clusterFolderOf, clusterPath } from "../layout.ts";
 
 /** The format that this version writes. It reads all earlier ones; docs/guides/upgrade.md lists them. */
-export const FORMAT_VERSION = 4;
+export const FORMAT_VERSION = 5;
+/** During a rolling upgrade, this version also runs on a volume of this format, beside the processes that need it. */
+export const OLDEST_PEER_FORMAT = 4;
+
+/** Until the volume has {@link FORMAT_VERSION}, no log begins a history, and backups keep their former format. */
+export interface VolumeFormat {
+  readonly isCurrent: boolean;
+}
 
 /** Requires only `formatVersion`, because a later format may change everything else in `cluster.json`. */
 const versioned = z.object({ formatVersion: z.json() });

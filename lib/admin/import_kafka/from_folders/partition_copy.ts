@@ -1,7 +1,7 @@
 /** Copies one replica from Kafka's folder into a partition's folder. */
 
 import type { Clock } from "../../../base/clock.ts";
-import { writeLog } from "../../../storage/image/log_image.ts";
+import { importedHistory, writeLog } from "../../../storage/image/log_image.ts";
 import type { LogConfig } from "../../../storage/log/log_config.ts";
 import { makeDurableFolder } from "../../../volume/disk/durable_folder.ts";
 import { LogCopy } from "../log_copy.ts";
@@ -45,7 +45,11 @@ export async function copyPartition(copyContext: CopyContext, replica: Replica, 
   if (log.openProducerIds.some((producerId) => !committing.has(producerId))) {
     copyContext.note(`An open transaction in ${replica.topic}-${replica.partition} was aborted.`);
   }
-  const image = { ...log.image(copyContext.leaderEpoch), logStartOffset: replica.startOffset };
+  const image = {
+    ...log.image(copyContext.leaderEpoch),
+    logStartOffset: replica.startOffset,
+    history: importedHistory(clock.wallMs()),
+  };
   const detachment = { committing, epochAfter: (epoch: number) => epoch + 1, nowMs: clock.wallMs() };
   await writeLog(disk, folder, image, { place: () => Promise.resolve(), detachment });
 }

@@ -46,20 +46,25 @@ export function receiptLines({ isComplete, partitions, copies, unchecked }: Rece
     copies.length === 0 ? [] : [
       "These copies may still have the bytes. The dates hold while the cluster runs with its present settings.",
       ...tableLines(
-        ["COPY", "NAME", "EXPIRES", "TO REMOVE IT NOW"],
-        copies.map(({ kind, name, expiresMs, command }) => [
+        ["COPY", "NAME", "ERASED RECORDS", "OTHER RECORDS", "EXPIRES", "TO REMOVE IT NOW"],
+        copies.map(({ kind, name, servesErased, hasUnsearched, expiresMs, command }) => [
           kind,
           name,
+          servesErased ? "may be served" : "never served",
+          hasUnsearched ? "not searched" : "none",
           expiresMs === null ? "no date" : timeText(expiresMs),
           command,
         ]),
       ),
+      ...copies.some(({ hasUnsearched }) => hasUnsearched)
+        ? ["Records that only a copy has were not searched. If you bring that copy back, erase again."]
+        : [],
       ...new Set(copies.flatMap(({ notes }) => notes)),
     ],
     [
       ...copies.length + unchecked.length === 0 ? ["kaas knows of no other copy."] : [],
       ...unchecked.map((text) => `The list of copies is incomplete: ${text}.`),
-      "Topics that you may not describe, and copies that clients have made, are never listed.",
+      "Topics that you may not describe, standbys, and copies that clients or the storage system have made are never listed.",
     ],
   ];
   return paragraphs.flatMap((lines) => lines.length === 0 ? [] : ["", ...lines]).slice(1);

@@ -9,8 +9,8 @@ import { probePartitions } from "../status.ts";
 
 /** A record that will be too old this soon counts as too old. A producer's clock may also be a little ahead. */
 export const SOON_MS = 10_000;
-/** Compaction is judged by reading a topic, up to this much of it. */
-const SAMPLE = { records: 200_000, bytes: 64 << 20 };
+/** A preview that has to read records reads at most this much. */
+export const SAMPLE = { records: 200_000, bytes: 64 << 20 };
 
 /** The offsets of a partition. */
 export interface Span extends TopicPartition {
@@ -35,11 +35,6 @@ export function countAll(spans: readonly Span[]): number {
 export async function countBefore(client: ClusterClient, spans: readonly Span[], timestamp: number): Promise<number> {
   const kept = await offsetsAt(client.leaders(), spans, timestamp);
   return sum(spans.map(({ start, end }, at) => Math.max(0, (kept[at] < 0 ? end : kept[at]) - start)));
-}
-
-/** Counts the offsets from `ends` on. A partition without an end counts whole. */
-export function countAfter(spans: readonly Pick<Span, "start" | "end">[], ends: readonly number[]): number {
-  return sum(spans.map(({ start, end }, at) => Math.max(0, end - Math.max(start, ends[at] ?? 0))));
 }
 
 /** Resolves to null if the caller may not know the partitions' sizes. */

@@ -15,7 +15,7 @@ import { brokersWithoutErasure, erase } from "../erasure.ts";
 import { existingTopics } from "../partitions.ts";
 import { cutFileLines } from "./erasure_receipt.ts";
 import { type Plan, type Progress, shortList } from "./plan.ts";
-import { remainingCopies, remainingRelatives } from "./remaining_copies.ts";
+import { remainingCopies } from "./remaining_copies.ts";
 
 /** The first offset of a partition to keep; {@link LATEST} keeps nothing. */
 export type Cut = TopicPartition & { readonly offset: number };
@@ -60,7 +60,6 @@ export async function planRecordDeletion(client: ClusterClient, params: RecordDe
         lines: done.length === 0 ? [] : tableLines(["TOPIC", "#PARTITION", "#LOG START"], rows),
         warnings: [
           ...removal.warnings,
-          ...await remainingRelatives(client, names),
           ...await remainingCopies(client, names, removal),
         ],
         failures: [...unreached ? [unreached.message] : [], ...failures, ...removal.failures],

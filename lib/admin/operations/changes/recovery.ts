@@ -12,9 +12,17 @@ import type { TopicRestoreReport } from "../../../broker/backup/topic_restore.ts
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
 import { restoreBackedUpTopic } from "../backup.ts";
 import { restoreLines, retentionLines } from "../restore_text.ts";
-import { cloneTopic, deletedTopicLines, listDeletedTopics, undeleteTopic } from "../snapshots.ts";
+import {
+  cloneTopic,
+  deletedTopicLines,
+  holeLines,
+  listDeletedTopics,
+  tryUndelete,
+  undeleteTopic,
+} from "../snapshots.ts";
+import { countDropped, droppedLine } from "./dropped_records.ts";
 import type { Plan, Progress } from "./plan.ts";
-import { countAfter, type Span, spansOf } from "./record_counts.ts";
+import { spansOf } from "./record_counts.ts";
 import { endangeredRecords } from "./removed_records.ts";
 import { configsOf, type Settings } from "./settings.ts";
 
@@ -63,6 +71,9 @@ export async function planUndeletion(client: ClusterClient, params: Undeletion):
   const endangered = endangeredRecords(order.configs).map((text) =>
     `${newName}: records ${text} may be deleted for good.`
   );
+  const spans = isTaken ? await spansOf(client, present) : null;
+  const count = spans && await countDropped(client, spans, await tryUndelete(client, order));
+  const dropped = isTaken ? [droppedLine(newName, count)] : [];
   return {
     subject: `the deleted topic ${topic}`,
     loss: endangered.length === 0 ? null : {
@@ -76,7 +87,7 @@ export async function planUndeletion(client: ClusterClient, params: Undeletion):
       endangered.length === 0
         ? `${topic} comes back with its records, its settings and its groups' offsets.`
         : `${topic} comes back with the records that these settings keep, its other settings and its groups' offsets.`,
-      ...isTaken ? [`The present ${newName} is deleted.`] : [],
+      ...isTaken ? [`The present ${newName} is deleted.`, ...dropped] : [],
       LIFTED_RETENTION,
     ],
     basis: isTaken ? present.topicId : null,
@@ -85,7 +96,11 @@ export async function planUndeletion(client: ClusterClient, params: Undeletion):
       const left = counted(result.leftGroupCount, "group");
       return {
         result,
-        lines: [`topic ${newName} is back with ${counted(result.partitions, "partition")}`, ...retentionLines(result)],
+        lines: [
+          `topic ${newName} is back with ${counted(result.partitions, "partition")}`,
+          ...dropped,
+          ...retentionLines(result),
+        ],
         warnings: [
           ...endangered,
           ...result.leftGroupCount
@@ -104,17 +119,20 @@ export interface Copy extends Recovery {
   readonly timeMs?: number | undefined;
   readonly isDryRun?: boolean | undefined;
   readonly from:
-    | { readonly snapshot: string | null; readonly groups?: readonly string[] | undefined }
-    /** `url` is null for the cluster's own repository, and `backup` for the latest state. */
-    | { readonly url: string | null; readonly backup: string | null; readonly acceptsLosses?: boolean | undefined };
+    & { readonly acceptsLosses?: boolean | undefined }
+    & (
+      | { readonly snapshot: string | null; readonly groups?: readonly string[] | undefined }
+      /** `url` is null for the cluster's own repository, and `backup` for the latest state. */
+      | { readonly url: string | null; readonly backup: string | null }
+    );
 }
 
 /** What a broker has done for a copy, or would do. */
 interface Attempt {
   readonly report: CloneReport | TopicRestoreReport;
-  /** The end offsets of the copy; null if they are not offsets of the topic that it replaces. */
-  readonly ends: readonly number[] | null;
-  lines(dropped: readonly string[]): string[];
+  /** What a person should know about the source. */
+  readonly notes: readonly string[];
+  lines(notes: readonly string[]): string[];
   readonly warnings?: readonly string[];
 }
 
@@ -131,26 +149,28 @@ export async function planCopy(client: ClusterClient, params: Copy): Promise<Pla
     if ("backup" in from) {
       const given = { ...order, ...from, replaces, validateOnly, acceptsLosses: from.acceptsLosses && !validateOnly };
       const report = await restoreBackedUpTopic(client, given, progress);
-      const ends = report.sourceId === replaced?.topicId ? report.endOffsets : null;
-      return { report, ends, lines: (dropped) => backupLines(params, report, dropped) };
+      return { report, notes: earlierTopicLines(params, report), lines: (notes) => backupLines(params, report, notes) };
     }
     const { snapshot, groups = [] } = from;
     const report = await cloneTopic(client, { ...order, snapshot, groups, validateOnly }, progress);
-    const ends = report.partitions.map(({ endOffset }) => endOffset);
-    if (replaces) return { report, ends, lines: (dropped) => rewindLines(report, dropped) };
-    return { report, ends, lines: () => cloneLines(params, report), warnings: absentGroups(topic, groups, report) };
+    const notes = holeLines(report.holes);
+    if (replaces) return { report, notes, lines: (notes) => rewindLines(report, notes) };
+    const warnings = absentGroups(topic, groups, report);
+    return { report, notes, lines: (notes) => [...cloneLines(params, report), ...notes], warnings };
   };
-  /** Says what the replaced topic has that the restored one lacks. */
-  const droppedLines = ({ report, ends }: Attempt, before: readonly Span[] | null): string[] => {
-    if (!replaced) return [];
-    const spans = report.former ?? before;
-    const amount = spans === null ? "an unknown number of records" : counted(countAfter(spans, ends ?? []), "record");
-    const which = ends === null ? ", which is another topic than that in the backup" : "";
-    return [`This drops ${amount} of ${topic}${which}.`];
-  };
-  const trial = replaced || isDryRun ? await attempt(true) : null;
+  const mayUseSnapshot = "snapshot" in from && (from.snapshot !== null || timeMs >= 0);
+  const trial = replaced || isDryRun || mayUseSnapshot ? await attempt(true) : null;
+  if (mayUseSnapshot && trial!.notes.length > 0 && !isDryRun && !from.acceptsLosses) {
+    throw new CommandFailure(`${trial!.notes.join(" ")} Add ${ACCEPT_DATA_LOSS} to continue without those records.`);
+  }
   const spans = replaced ? await spansOf(client, replaced) : null;
-  const dropped = trial ? droppedLines(trial, spans) : [];
+  const count = spans && await countDropped(client, spans, trial!.report.kept);
+  /** Includes the records that the replaced topic has received since it was counted. */
+  const droppedLines = ({ former }: Attempt["report"]): string[] => {
+    const late = spans?.reduce((sum, { end }, at) => sum + Math.max(0, (former?.[at]?.end ?? 0) - end), 0) ?? 0;
+    const total = count && { count: count.count + late, isExact: count.isExact && late === 0 };
+    return replaced ? [droppedLine(topic, total)] : [];
+  };
   const givenUp = "backup" in from && from.acceptsLosses ? ["The records that the backup lacks are given up."] : [];
   // The source of a copy keeps these records, so they alone are no reason to ask.
   const endangered = endangeredRecords(order.configs).map((text) => `${newName}: records ${text} may be deleted.`);
@@ -158,12 +178,16 @@ export async function planCopy(client: ClusterClient, params: Copy): Promise<Pla
     subject: `topic ${topic}`,
     loss: !replaced || isDryRun ? null : {
       question: `Replace ${topic}?`,
-      effects: [`The present ${topic} is deleted, and its groups go back to the restored offsets.`, ...dropped],
+      effects: [
+        `The present ${topic} is deleted, and its groups go back to the restored offsets.`,
+        ...droppedLines(trial!.report),
+      ],
       isEstimate: true,
     },
     effects: [
       ..."backup" in from && from.backup ? [`What was written after base backup ${from.backup} is left out.`] : [],
       ...givenUp,
+      ...trial?.notes ?? [],
       ...endangered,
       LIFTED_RETENTION,
     ],
@@ -171,18 +195,24 @@ export async function planCopy(client: ClusterClient, params: Copy): Promise<Pla
     async run(progress) {
       const done = isDryRun ? trial! : await attempt(false, progress);
       const warnings = [...done.warnings ?? [], ...endangered];
-      return { result: done.report, lines: done.lines(droppedLines(done, spans)), warnings };
+      return { result: done.report, lines: done.lines([...done.notes, ...droppedLines(done.report)]), warnings };
     },
   };
 }
 
-function backupLines({ newName, isDryRun }: Copy, report: TopicRestoreReport, dropped: readonly string[]): string[] {
+function earlierTopicLines({ topic }: Copy, { earlierTopicMs }: TopicRestoreReport): string[] {
+  if (earlierTopicMs === null) return [];
+  const flag = `--to-datetime ${new Date(earlierTopicMs).toISOString()}`;
+  return [`The backup also has an earlier topic named ${topic}, which was deleted. For its records, give ${flag}.`];
+}
+
+function backupLines({ newName, isDryRun }: Copy, report: TopicRestoreReport, notes: readonly string[]): string[] {
   const flags = omissionLines(report.lacks).length === 0 ? "--execute" : `--execute and ${ACCEPT_DATA_LOSS}`;
   return [
     ...restoreLines(`Topic ${newName} ${isDryRun ? "can be" : "was"} restored`, report),
-    ...dropped,
+    ...notes,
     ...isDryRun ? [`Nothing was changed. Add ${flags} to restore the topic.`] : [
-      ...dropped.length > 0
+      ...report.kept.length > 0
         ? [`The former ${newName} was deleted${report.former ? ", and can be undeleted" : ""}.`]
         : [],
       "The brokers download the records in the background, and read them from the backup until then.",
@@ -208,7 +238,7 @@ function olderRecordsLines({ olderRecordsIn }: CloneReport): string[] {
   return olderRecordsIn ? [`Older records have been deleted. Snapshot ${olderRecordsIn} still has some.`] : [];
 }
 
-function rewindLines(report: CloneReport, dropped: readonly string[]): string[] {
+function rewindLines(report: CloneReport, notes: readonly string[]): string[] {
   const { topic, topicId, snapshot, partitions, offsets } = report;
   const activeGroups = activeGroupsText(report);
   const paragraphs = [
@@ -220,7 +250,7 @@ function rewindLines(report: CloneReport, dropped: readonly string[]): string[] 
       ["GROUP", "#PARTITION", "#NEW OFFSET"],
       offsets.map((one) => [one.groupId, one.partition, one.offset]),
     ),
-    dropped,
+    notes,
     snapshot === null ? [] : [`The records come from snapshot ${snapshot}.`],
     olderRecordsLines(report),
     retentionLines(report),

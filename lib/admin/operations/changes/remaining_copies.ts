@@ -1,17 +1,16 @@
 /** Tells somebody who erases records where copies remain. */
 
 import { shellWord } from "../../../base/advice.ts";
-import { ErrorCode } from "../../../base/errors.ts";
 import { timeText } from "../../../base/text_table.ts";
+import type { TopicCopy } from "../../../broker/backup/snapshots/topic_copies.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
-import { describeConfigsRequest, describeConfigsResponse } from "../../../protocol/messages/describe_configs.ts";
 import { backupStatus } from "../backup.ts";
-import { ResourceType } from "../configs.ts";
-import { type ListedSnapshot, listKeptTopics, listSnapshots, snapshotSchedule } from "../snapshots.ts";
-import { shortList } from "./plan.ts";
+import { copiesOf, listDeletedTopics, type ListedSnapshot, listSnapshots, snapshotSchedule } from "../snapshots.ts";
+
+type Exposure = Pick<TopicCopy, "servesErased" | "hasUnsearched">;
 
 /** A place that may have records which their topic no longer has. */
-export interface RemainingCopy {
+export interface RemainingCopy extends Exposure {
   readonly kind: "snapshot" | "clone" | "source" | "deleted topic" | "dead letters" | "backup";
   readonly name: string;
   /** When it is gone at the latest. Null if no date is certain. */
@@ -52,106 +51,95 @@ export async function remainingCopies(
   { areBytesGone }: Removal = { areBytesGone: true },
 ): Promise<string[]> {
   if (topics.length === 0) return [];
-  const erased = new Set(topics);
-  const all = await listSnapshots(client).catch(() => []);
-  const ids = all.filter((one) => one.topics.some((name) => erased.has(name))).map(({ id }) => id);
-  const warnings = ids.length > 0 ? [`These snapshots may still have the records: ${ids.join(" ")}`] : [];
+  const copies = await copiesOfAll(client, topics).catch(() => []);
+  const ids = new Set(copies.filter(({ place }) => place === "snapshot").map(({ id }) => id));
+  const names = new Set(
+    copies.filter(({ place, relation }) => place !== "snapshot" && relation !== "dead letters")
+      .map(({ place, name, relation }) => `${name} (${place === "deleted" ? "deleted topic" : relation})`),
+  );
+  const warnings = [
+    ...names.size > 0 ? [`These topics may still have the records: ${[...names].join(", ")}`] : [],
+    ...ids.size > 0 ? [`These snapshots may still have the records: ${[...ids].join(" ")}`] : [],
+  ];
   const backup = await backupStatus(client).catch(() => null);
-  if (!backup?.url || backup.erasureMs < 0) return warnings;
+  if (backup === null || backup.erasureMs < 0) return warnings;
   const { url, intervalMs, neededUrls, formerUrls, pins } = backup;
   const condition = intervalMs === 0 ? ", if you run kaas backup run now" : "";
-  warnings.push(
-    !areBytesGone
-      ? `The backups in ${url} keep the records, and new ones copy them again.`
-      : `The last backup copy will be deleted from ${url} by ${timeText(backupExpiryMs(backup))}${condition}.` +
-        (url.startsWith("s3:") ? ` ${VERSIONING}` : ""),
-  );
+  if (url !== null) {
+    warnings.push(
+      !areBytesGone
+        ? `The backups in ${url} keep the records, and new ones copy them again.`
+        : `The last backup copy will be deleted from ${url} by ${timeText(backupExpiryMs(backup))}${condition}.` +
+          (url.startsWith("s3:") ? ` ${VERSIONING}` : ""),
+    );
+  }
   const others = [...new Set([...neededUrls, ...formerUrls, ...pins])];
   if (others.length > 0) warnings.push(`Until you delete them, these may keep a copy: ${others.join(" ")}`);
   return warnings;
 }
 
-/** Like {@link remainingCopies}, for the clones and deleted topics of topics that go on. */
-export async function remainingRelatives(client: ClusterClient, topics: readonly string[]): Promise<string[]> {
-  const relatives = topics.length === 0 ? [] : await relativesOf(client, topics).catch(() => []);
-  const names = new Set(relatives.map(({ kind, name }) => `${name} (${kind})`));
-  return names.size === 0 ? [] : [`These topics may still have the records: ${[...names].join(", ")}`];
-}
-
 /** Lists each copy of these topics that kaas has made. Never throws: the records have been erased by now. */
 export async function findCopies(client: ClusterClient, topics: readonly string[], removal: Removal): Promise<Copies> {
   const unchecked: string[] = [];
-  const checked = (what: string, lookup: Promise<RemainingCopy[]>): Promise<RemainingCopy[]> =>
+  const checked = <T>(what: string, lookup: Promise<T[]>): Promise<T[]> =>
     lookup.catch((error: Error) => {
       unchecked.push(`${what} could not be looked up (${error.message})`);
       return [];
     });
-  const relatives = await checked("clones and deleted topics", relativesOf(client, topics));
-  const letters = await checked("dead-letter topics", deadLetterTopics(client, topics, unchecked));
-  const holders = new Set([...topics, ...[...relatives, ...letters].map(({ name }) => name)]);
-  const snapshots = await checked("snapshots", snapshotsOf(client, holders, unchecked));
-  const backups = await checked("backups", backupsOf(client, removal, snapshots.length + relatives.length > 0));
-  const copies = [...snapshots, ...relatives, ...letters, ...backups];
+  const found = await checked("snapshots, clones and deleted topics", copiesOfAll(client, topics));
+  const at = (place: TopicCopy["place"]) => Map.groupBy(found.filter((one) => one.place === place), ({ id }) => id);
+  const local = [
+    ...await checked("snapshots", snapshotsAmong(client, at("snapshot"), unchecked)),
+    ...at("live").values().map(separateTopic),
+    ...await checked("deleted topics", deletedAmong(client, at("deleted"))),
+  ];
+  const copies = [...local, ...await checked("backups", backupsOf(client, removal, local))];
   return { copies: copies.map((one) => one.expiresMs! > MAX_DATE_MS ? { ...one, expiresMs: null } : one), unchecked };
 }
 
+/** Leaves out those topics themselves. */
+async function copiesOfAll(client: ClusterClient, topics: readonly string[]): Promise<TopicCopy[]> {
+  const all = await Array.fromAsync(topics, (topic) => copiesOf(client, { topic }));
+  return all.flat().filter(({ place, name }) => place !== "live" || !topics.includes(name));
+}
+
+/** @param copies what one place has of several topics */
+function exposureOf(copies: readonly Exposure[]): Exposure {
+  return {
+    servesErased: copies.some(({ servesErased }) => servesErased),
+    hasUnsearched: copies.some(({ hasUnsearched }) => hasUnsearched),
+  };
+}
+
 /** A topic of its own may have other records at the same offsets by now, so its command cannot name the offsets. */
-function separateTopic(kind: RemainingCopy["kind"], name: string): RemainingCopy {
-  const notes = ["Other topics still serve their copies. For FILTER, give one that matches the records there."];
-  return { kind, name, expiresMs: null, command: `kaas erase ${shellWord(name)} --filter FILTER`, notes };
+function separateTopic(copies: readonly TopicCopy[]): RemainingCopy {
+  const [{ relation: kind, name }] = copies;
+  const notes = ["For FILTER, give one that matches the records in that topic."];
+  const command = `kaas erase ${shellWord(name)} --filter FILTER`;
+  return { kind, name, ...exposureOf(copies), expiresMs: null, command, notes };
 }
 
-/** Returns the live and deleted topics that share an origin with one of `topics`. */
-async function relativesOf(client: ClusterClient, topics: readonly string[]): Promise<RemainingCopy[]> {
-  const { topics: deleted, clones } = await listKeptTopics(client);
-  const sources = new Set(clones.filter(({ name }) => topics.includes(name)).flatMap(({ origins }) => origins));
-  const family = new Set([...topics, ...sources]);
-  const isRelated = ({ name, origins }: { name: string; origins: readonly string[] }): boolean =>
-    family.has(name) || origins.some((origin) => family.has(origin));
-  const present = sources.size === 0 ? [] : (await client.metadata([...sources])).topics;
-  const live = new Set([
-    ...present.filter(({ errorCode }) => errorCode === ErrorCode.NONE).map(({ name }) => name!),
-    ...clones.filter(isRelated).map(({ name }) => name),
-  ]).difference(new Set(topics));
-  return [
-    ...[...live].sort().map((name) => separateTopic(sources.has(name) ? "source" : "clone", name)),
-    ...deleted.filter(isRelated).map(({ name, topicId, expiresMs }): RemainingCopy => ({
-      kind: "deleted topic",
-      name,
-      expiresMs: expiresMs + SWEEP_MS,
-      command: `kaas topics delete ${shellWord(name)} --purge --id ${topicId}`,
-      notes: [],
-    })),
-  ];
+/** @param found by topic ID */
+async function deletedAmong(client: ClusterClient, found: ReadonlyMap<string, TopicCopy[]>): Promise<RemainingCopy[]> {
+  const deleted = (await listDeletedTopics(client)).filter(({ topicId }) => found.has(topicId));
+  return deleted.map(({ name, topicId, expiresMs }) => ({
+    kind: "deleted topic",
+    name,
+    ...exposureOf(found.get(topicId)!),
+    expiresMs: expiresMs + SWEEP_MS,
+    command: `kaas topics delete ${shellWord(name)} --purge --id ${topicId}`,
+    notes: [],
+  }));
 }
 
-/** Goes by the topics' own setting, because letters outlast the group that has written them. */
-async function deadLetterTopics(
+/** @param found by snapshot ID */
+async function snapshotsAmong(
   client: ClusterClient,
-  erased: readonly string[],
-  unchecked: string[],
-): Promise<RemainingCopy[]> {
-  const others = (await client.metadata(null)).topics.filter((one) => !one.isInternal && !erased.includes(one.name!));
-  if (others.length === 0) return [];
-  const configurationKeys = ["errors.deadletterqueue.group.enable"];
-  const { results } = await client.any(describeConfigsRequest, describeConfigsResponse, {
-    resources: others.map(({ name }) => ({ resourceType: ResourceType.topic, resourceName: name!, configurationKeys })),
-  });
-  const unread = results.filter(({ errorCode }) => errorCode !== ErrorCode.NONE).map((one) => one.resourceName);
-  if (unread.length > 0) {
-    unchecked.push(`the settings of ${shortList(unread).join(", ")} could not be read, so they may have dead letters`);
-  }
-  return results.filter(({ configs }) => configs.some(({ value }) => value === "true"))
-    .map(({ resourceName }) => separateTopic("dead letters", resourceName));
-}
-
-async function snapshotsOf(
-  client: ClusterClient,
-  topics: ReadonlySet<string>,
+  found: ReadonlyMap<string, TopicCopy[]>,
   unchecked: string[],
 ): Promise<RemainingCopy[]> {
   const all = await listSnapshots(client);
-  const holding = all.filter((one) => one.topics.some((name) => topics.has(name)));
+  const holding = all.filter(({ id }) => found.has(id));
   const scheduled = all.filter(({ kind }) => kind === "scheduled");
   const schedule = !holding.some(({ kind }) => kind === "scheduled")
     ? undefined
@@ -168,6 +156,7 @@ async function snapshotsOf(
   return holding.map((one) => ({
     kind: "snapshot",
     name: one.name ?? one.id,
+    ...exposureOf(found.get(one.id)!),
     expiresMs: expiryOf(one),
     command: `kaas snapshots delete ${one.id}`,
     notes: [],
@@ -178,17 +167,21 @@ function backupExpiryMs({ intervalMs, erasureMs }: BackupStatus): number {
   return Date.now() + intervalMs + NEXT_BASE_MS + erasureMs;
 }
 
-/** @param hasLocalCopies whether snapshots or other topics may refer to the same objects */
+/** @param local the copies on the volume, which the backup may have too, or whose objects it keeps */
 async function backupsOf(
   client: ClusterClient,
   { areBytesGone }: Removal,
-  hasLocalCopies: boolean,
+  local: readonly RemainingCopy[],
 ): Promise<RemainingCopy[]> {
+  const othersServe = !areBytesGone || exposureOf(local).servesErased;
   const status = await backupStatus(client);
   const { url, intervalMs, erasureMs, problems, neededUrls, formerUrls, pins } = status;
   const repository = (name: string, expiresMs: number | null, notes: readonly string[]): RemainingCopy => ({
     kind: "backup",
     name,
+    // A former repository may belong to another cluster, or have been unreachable.
+    servesErased: name !== url || othersServe,
+    hasUnsearched: true,
     expiresMs,
     command: `kaas backup delete ${shellWord(name)}`,
     notes: [
@@ -208,7 +201,7 @@ async function backupsOf(
   ];
   const notes = [
     ...obstacles.map((text) => `The backup has no date, because ${text}.`),
-    ...hasLocalCopies ? ["The backup also keeps what the other copies in this list use, until they are gone."] : [],
+    ...local.length > 0 ? ["The backup also keeps what the other copies in this list use, until they are gone."] : [],
   ];
   return [repository(url, obstacles.length > 0 || erasureMs < 0 ? null : backupExpiryMs(status), notes), ...former];
 }

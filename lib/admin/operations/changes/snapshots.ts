@@ -2,7 +2,7 @@
 
 import { sizeText } from "../../../base/text_table.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
-import { createSnapshot, deleteSnapshot, snapshotContent } from "../snapshots.ts";
+import { createSnapshot, deleteSnapshot, holeLines, snapshotContent } from "../snapshots.ts";
 import { forEachItem, type Plan } from "./plan.ts";
 
 export interface SnapshotCreation {
@@ -20,6 +20,7 @@ export function planSnapshot(client: ClusterClient, params: SnapshotCreation): P
       return {
         result,
         lines: [`snapshot ${result.id} created: ${snapshotContent(result)}, ${sizeText(result.bytes)}`],
+        failures: holeLines(result.holes),
       };
     },
   };

@@ -243,6 +243,8 @@ async function saveLog(writer: PartWriter, visible: VisibleLog, wanted: WantedLo
   if (fromOffset === 0 && log.sizeBytes + log.remoteBytes - partition.appendedBytes > MAX_INHERITED_BYTES) {
     return "uploading";
   }
+  const begun = log.history.filter(([, firstOffset]) => firstOffset >= fromOffset && firstOffset < endOffset);
+  if (begun.length > 0) await writer.add(EntryKind.history, index, Buffer.from(JSON.stringify(begun)));
   for (let offset = Math.max(fromOffset, startOffset); offset < endOffset;) {
     const reading = log.read({ offset, maxBytes: READ_BYTES, minOneBatch: true, limit: "highWatermark" });
     if (reading instanceof Promise && !await partition.unlessHung(reading)) return "offline";

@@ -1,7 +1,7 @@
 /**
  * One broker's part in a snapshot. Every broker finishes a step before any begins the next:
  *
- * 1. `prepare`: open the partitions and the registry's journal.
+ * 1. `prepare`: open the partitions and the registry's journal, and apply the erasures that a backup has just downloaded.
  * 2. `cut`: capture all logs and journals at one moment, in memory.
  * 3. `release`: report what was cut, and confirm that the session has lasted until now.
  * 4. `save`: link the files, and write the images and journals. Or `discard`.
@@ -35,6 +35,7 @@ import type { JournalCut } from "../../../storage/journal/journal.ts";
 import { folderOf } from "../../../volume/disk/atomic_replace.ts";
 import { DiskError, isGone } from "../../../volume/disk/disk.ts";
 import type { Platform } from "../../../volume/platform.ts";
+import type { RecordEraser } from "../../partitions/maintenance/record_eraser.ts";
 import type { Partition } from "../../partitions/partition.ts";
 import { type Partitions } from "../../partitions/partitions.ts";
 import { cutInWindow, type JournalOwners, ownedJournals } from "./cluster_cut.ts";
@@ -82,6 +83,7 @@ export interface SnapshotParticipantOptions extends Platform {
   readonly barrier: CommitBarrier;
   readonly snapshotStore: SnapshotStore;
   readonly healer?: PartitionHealer;
+  readonly eraser: Pick<RecordEraser, "catchUp">;
 }
 
 export class SnapshotParticipant {
@@ -104,6 +106,7 @@ export class SnapshotParticipant {
     if (step === "clock") return { monotonicMs: this.options.clock.monotonicMs() };
     switch (isSnapshotId(id) && step as Step) {
       case "prepare":
+        await this.options.eraser.catchUp();
         await this.options.coordinators.schemaShards.ofShard(0).open({ creates: false });
         return void await mapLimited(this.#selected(request), AT_ONCE, (partition) => partition.opened());
       case "cut":

@@ -12,6 +12,7 @@ import {
   writeClusterFiles,
 } from "../../../backup/snapshots/cluster_files.ts";
 import {
+  holesIn,
   isListed,
   isSelected,
   isSnapshotId,
@@ -24,6 +25,7 @@ import { settleAll } from "../../../base/async/settle_all.ts";
 import { within } from "../../../base/clock.ts";
 import { ErrorCode, KafkaError } from "../../../base/errors.ts";
 import { exactJson } from "../../../base/int64.ts";
+import { offsetsText } from "../../../base/offset_range.ts";
 import type { Session } from "../../../cluster/membership/session.ts";
 import { coordinatorKinds, hasSchemaJournal, journalKinds } from "../../../cluster/membership/shard_layout.ts";
 import type { TopicDefinition } from "../../../cluster/topics/deleted_topics.ts";
@@ -203,6 +205,15 @@ export class Snapshots {
         digest,
       };
       await this.store.commit(snapshot);
+      if (kind === "scheduled") {
+        for (const { offsets, ...named } of holesIn(snapshot, await this.store.partitionsOf(snapshot))) {
+          this.options.logger.error("a snapshot lacks records", {
+            snapshot: id,
+            ...named,
+            offsets: offsetsText(offsets),
+          });
+        }
+      }
       return isBackup ? { ...snapshot, chain, versions, unchanged: unchanged.flat() } : snapshot;
     } catch (error) {
       await Promise.allSettled([everywhere("discard")]);

@@ -14,7 +14,12 @@ import {
   RestoredSettings,
   type RetentionReport,
 } from "../../../backup/restored_settings.ts";
-import type { Snapshot, SnapshotStore } from "../../../backup/snapshots/snapshot_store.ts";
+import {
+  holesIn,
+  type Snapshot,
+  type SnapshotHole,
+  type SnapshotStore,
+} from "../../../backup/snapshots/snapshot_store.ts";
 import { latestOf, readCoordinators } from "../../../backup/snapshots/stored_coordinators.ts";
 import { mapLimited } from "../../../base/async/map_limited.ts";
 import { expiryMs, finishesWithin } from "../../../base/clock.ts";
@@ -22,7 +27,7 @@ import { ErrorCode, isRefusal, KafkaError } from "../../../base/errors.ts";
 import { errorText } from "../../../base/observability/logger.ts";
 import type { DataFolders } from "../../../cluster/topics/data_folders.ts";
 import type { DeletedTopic, GroupOffset, TopicDefinition } from "../../../cluster/topics/deleted_topics.ts";
-import { eraseFromCopy, type Erasure, Erasures } from "../../../cluster/topics/erasures.ts";
+import { type Erasure, ErasureList, erasureName, lifeOf } from "../../../cluster/topics/erasure_list.ts";
 import { planTopic } from "../../../cluster/topics/topic_plan.ts";
 import { definitionOf, type Topic, type Topics } from "../../../cluster/topics/topic_registry.ts";
 import type { TopicContent } from "../../../cluster/topics/topic_staging.ts";
@@ -33,7 +38,6 @@ import { cloneTopicRequest, undeleteTopicRequest } from "../../../protocol/messa
 import { type ValueOf, ZERO_UUID } from "../../../protocol/schema.ts";
 import { type DetachOptions, EMPTY_IMAGE, linkingFrom, writeLog } from "../../../storage/image/log_image.ts";
 import type { FolderResources } from "../../../storage/log/resources.ts";
-import type { PartitionLog } from "../../../storage/partition_log.ts";
 import { closedSize } from "../../../storage/unopened_log.ts";
 import { withUnservedLog } from "../../../storage/unserved_log.ts";
 import { ignoreDiskError } from "../../../volume/disk/disk.ts";
@@ -43,6 +47,7 @@ import { type ActiveGroups, ActiveGroupsError } from "./active_groups.ts";
 import type { CoordinatorCalls } from "./coordinator_calls.ts";
 import type { Progress } from "./jobs.ts";
 import { Snapshots } from "./snapshots.ts";
+import { keptBy, type KeptRecords, type TopicCopies } from "./topic_copies.ts";
 import type { PastTopic, TopicHistory } from "./topic_history.ts";
 
 /** A topic that is to appear with records. */
@@ -56,10 +61,13 @@ export interface Installation extends Pick<TopicContent, "folders"> {
   readonly name: string;
   /** `name` is that of the source, unless that is in another cluster. */
   readonly topic: Omit<TopicDefinition, "name" | "topicId"> & { readonly name?: string };
-  /** The ID of the topic whose segments these are, if the backup may know that topic. */
-  readonly sourceId?: string;
-  /** The name of that topic, and the folder with the cluster files of its backup. Its erased records stay erased. */
-  readonly erasedFrom?: { readonly name: string; readonly root?: string };
+  /** The topic whose segments these are; absent for an import. Its erased records stay erased. */
+  readonly source?: {
+    readonly topic: TopicDefinition;
+    readonly isClone: boolean;
+    /** The folder with the cluster files of its backup. */
+    readonly root?: string;
+  };
   readonly configs?: GivenSettings;
   readonly offsets: readonly GroupOffset[];
   /** The topic that has the name now, and is to be deleted. */
@@ -97,6 +105,9 @@ export interface CloneReport extends ActiveGroups {
     endOffset: number;
     presentEndOffset: number | null;
   }[];
+  /** By partition. Empty if no topic would be replaced. */
+  readonly kept: readonly KeptRecords[];
+  readonly holes: readonly SnapshotHole[];
   readonly former: InstalledTopic["former"];
   readonly offsets: readonly GroupOffset[];
   /** The share groups whose state goes along. */
@@ -139,6 +150,8 @@ export interface TopicRecoveryOptions extends Platform {
   readonly snapshotStore: SnapshotStore;
   readonly snapshots: Snapshots;
   readonly history: TopicHistory;
+  readonly copies: TopicCopies;
+  readonly erasures: ErasureList;
   readonly coordinatorCalls: CoordinatorCalls;
   /** See `Backups`. */
   backups?():
@@ -160,22 +173,29 @@ export class TopicRecovery {
 
   /** Like {@link deleted}, with the sizes of those that share a name, between which a person has to choose. */
   async describeDeleted(): Promise<(DeletedTopic & { readonly expiresMs: number; readonly bytes?: number })[]> {
-    const { disk } = this.options;
+    const { disk, copies, topicStore: { deleted } } = this.options;
     const all = await this.deleted();
     const byName = Map.groupBy(all, ({ name }) => name);
     return await mapLimited(all, 1, async (topic) => {
       if (byName.get(topic.name)!.length === 1) return topic;
       // A listing recovers no log, so it leaves out the last records, which may be in a write-ahead log.
-      const sizes = await this.#eachOfDeleted(topic, (folder) => closedSize(disk, folder)).catch(ignoreDiskError);
+      const sizes = await copies.eachFolder(topic, deleted.folderOf(topic), (folder) => closedSize(disk, folder)).catch(
+        ignoreDiskError,
+      );
       return sizes ? { ...topic, bytes: sizes.reduce((sum, bytes) => sum + bytes) } : topic;
     });
   }
 
-  /** Calls `read` with the folder of each partition of a deleted topic. */
-  #eachOfDeleted<T>(topic: DeletedTopic, read: (folder: string) => Promise<T>): Promise<T[]> {
-    const { folders, topicStore: { deleted } } = this.options;
-    const paths = Array.from({ length: topic.partitionCount }, (_, index) => `${deleted.folderOf(topic)}/${index}`);
-    return mapLimited(paths, AT_ONCE, async (path) => read((await folders.locate(path, topic.topicId)).directory));
+  /** Returns the one deleted topic that is meant. */
+  async findDeleted(params: Pick<UndeleteOrder, "topic" | "topicId">): Promise<DeletedTopic> {
+    const [topic, other] = (await this.deleted()).filter((one) => isMeant(params, one));
+    if (topic === undefined) {
+      throw new KafkaError(ErrorCode.RESOURCE_NOT_FOUND, `no deleted topic ${params.topic} is kept`);
+    }
+    if (other !== undefined) {
+      throw new KafkaError(ErrorCode.DUPLICATE_RESOURCE, `several deleted topics are named ${params.topic}`);
+    }
+    return topic;
   }
 
   /** Removes deleted topics permanently, and returns how many. */
@@ -195,13 +215,7 @@ export class TopicRecovery {
     progress?: Progress,
   ): Promise<InstalledTopic & { readonly leftGroupCount: number }> {
     const { disk, dataFolder, folders, topicStore, topics, coordinatorCalls } = this.options;
-    const [topic, other] = (await this.deleted()).filter((one) => isMeant(params, one));
-    if (topic === undefined) {
-      throw new KafkaError(ErrorCode.RESOURCE_NOT_FOUND, `no deleted topic ${params.topic} is kept`);
-    }
-    if (other !== undefined) {
-      throw new KafkaError(ErrorCode.DUPLICATE_RESOURCE, `several deleted topics are named ${params.topic}`);
-    }
+    const topic = await this.findDeleted(params);
     const { newName: name, configs } = params;
     const replaces = params.replaces ? topics.get(name) : undefined;
     // Validate first, so that an invalid request aborts no transactions.
@@ -226,8 +240,7 @@ export class TopicRecovery {
     const installed = await this.install({
       name,
       topic,
-      sourceId: topic.topicId,
-      erasedFrom: topic,
+      source: { topic, isClone: false },
       configs,
       replaces,
       progress,
@@ -302,8 +315,7 @@ export class TopicRecovery {
     const installation: Installation = {
       name: params.newName,
       topic: { ...definition, partitionCount: partitions.length, origins: past.definition.origins },
-      sourceId: past.definition.topicId,
-      erasedFrom: past.definition,
+      source: { topic: past.definition, isClone: params.topic !== params.newName },
       configs: params.configs,
       offsets,
       replaces: replaced?.topic,
@@ -326,6 +338,10 @@ export class TopicRecovery {
       topic: params.newName,
       topicId: installed?.topicId ?? null,
       olderRecordsIn,
+      kept: past.partitions.slice(0, present.length).map((one) =>
+        keptBy(one, present[one.index].image.history ?? [], one.topicId === replaced!.topic.topicId)
+      ),
+      holes: holesIn(source, past.partitions),
       former: installed?.former ?? null,
       retention: (installed ?? this.#settingsOf(installation)).retention,
       partitions: partitions.map(({ index }) => ({
@@ -378,16 +394,17 @@ export class TopicRecovery {
 
   /** The topic's offsets come first, so that no waiting consumer starts from `auto.offset.reset`. */
   async #create(installation: Installation): Promise<InstalledTopic> {
-    const { disk, clock, dataFolder, cluster, topics, coordinatorCalls } = this.options;
-    const { name, sourceId, offsets, replaces, progress, folders, write, isIntact } = installation;
+    const { disk, clock, dataFolder, cluster, topics, coordinatorCalls, erasures } = this.options;
+    const { name, source, offsets, replaces, progress, folders, write, isIntact } = installation;
     const backups = this.options.backups?.();
     const { partitionCount, replicationFactor } = installation.topic;
     const settings = this.#settingsOf(installation);
     const epochAbove = await topicEpochs({ disk, clock, dataFolder });
     const nowMs = clock.wallMs();
     const shareGroups = new Set<string>();
-    const erased = await this.#erasuresOf(installation);
-    const erasedIn = Map.groupBy(erased, ({ partition }) => partition);
+    const life = { name, topicId: this.#lifeOf(installation) };
+    for (const one of [source?.topic ?? [], replaces ?? []].flat()) await this.options.copies.gatherErasures(one);
+    const erased = await this.#erasuresOf(installation, life.topicId);
     const content = {
       folders,
       replaces: replaces?.topicId,
@@ -397,24 +414,25 @@ export class TopicRecovery {
         const replacedEpoch = cluster.leadershipOf(name, index)?.leaderEpoch ?? 0;
         const epochAfter = (epoch: number) => epochAbove(Math.max(epoch, replacedEpoch));
         for (const groupId of await write(index, directory, { epochAfter, nowMs })) shareGroups.add(groupId);
-        await eraseFromCopy(disk, directory, erasedIn.get(index));
+        await erasures.applyTo(directory, life, index, [...erased.values()]);
         await settings.protect(directory);
       },
       beforeCommit: async (topicId: string) => {
-        if ((await this.#erasuresOf(installation)).length > erased.length) {
+        if ((await this.#erasuresOf(installation, life.topicId)).size > erased.size) {
           throw new KafkaError(ErrorCode.INVALID_REQUEST, "records of the source were erased meanwhile; try again");
         }
-        await new Erasures(disk, dataFolder).add(erased.map((one) => ({ ...one, topic: name })));
+        const listed = new Set(await erasures.names());
+        await erasures.add([...erased].flatMap(([file, one]) => listed.has(file) ? [] : one));
         if (await isIntact?.() === false) throw new KafkaError(ErrorCode.RESOURCE_NOT_FOUND, "the source was removed");
         if (replaces) refuseIfActive(await coordinatorCalls.activeGroupsOf(replaces));
         else await coordinatorCalls.restoreOffsets({ name, topicId }, offsets, shareGroups);
         await coordinatorCalls.abortTransactionsIn(name, { pauseMs: replaces ? REPLACE_PAUSE_MS : 0 });
-        if (sourceId !== undefined) backups?.noteCopy(topicId, sourceId);
+        if (source) backups?.noteCopy(topicId, source.topic.topicId);
         await installation.beforeCommit?.(topicId);
       },
     };
-    const origins = originsOf(installation);
-    const plan = () => ({ ...this.#plan(name, replaces), partitionCount, replicationFactor, origins, content });
+    const past = { origins: originsOf(installation), lifeId: source && life.topicId };
+    const plan = () => ({ ...this.#plan(name, replaces), partitionCount, replicationFactor, ...past, content });
     const created = await topics.create(name, plan, INSTALL_MS);
     if (isRefusal(created)) throw new KafkaError(created.errorCode, created.message);
     if (replaces) {
@@ -428,20 +446,35 @@ export class TopicRecovery {
     return { ...created, retention: settings.retention, former: former ?? null };
   }
 
-  async #erasuresOf({ erasedFrom }: Installation): Promise<Erasure[]> {
-    if (erasedFrom === undefined) return [];
-    const { disk, dataFolder } = this.options;
-    const all = [dataFolder, erasedFrom.root ?? []].flat().map((root) => new Erasures(disk, root));
-    return (await Array.fromAsync(all, async (one) => one.read(await one.names(erasedFrom.name)))).flat();
+  /** A clone begins a life of its own, and so does a topic that comes back beside its later self. */
+  #lifeOf({ source, replaces }: Installation): string {
+    const { topics, random } = this.options;
+    const lifeId = source && !source.isClone ? lifeOf(source.topic) : undefined;
+    const isTaken = Array.from(topics.all()).some((one) => lifeOf(one) === lifeId && one.topicId !== replaces?.topicId);
+    return lifeId === undefined || isTaken ? random.uuid() : lifeId;
+  }
+
+  /** Returns the erasures of the source and of the replaced topic as those of the new one, by the names of their files. */
+  async #erasuresOf({ name, source, replaces }: Installation, lifeId: string): Promise<Map<string, Erasure>> {
+    if (source === undefined) return new Map();
+    const { disk, erasures } = this.options;
+    const found: Erasure[][] = [];
+    for (const list of [erasures, ...source.root ? [new ErasureList(disk, source.root)] : []]) {
+      await list.names();
+      found.push(await list.of(source.topic), replaces ? await list.of(replaces) : []);
+    }
+    return new Map(found.flat().map((one) => ({ ...one, topic: name, lifeId })).map((one) => [erasureName(one), one]));
   }
 
   /** Only the deleted topic has the records that arrived while its replacement was written. */
   async #offsetsOfDeleted(topic: Topic): Promise<InstalledTopic["former"]> {
-    const deleted = await this.options.topicStore.deleted.read(topic);
+    const { topicStore, copies } = this.options;
+    const deleted = await topicStore.deleted.read(topic);
     if (deleted === undefined) return null;
-    const compacts = topic.settings["cleanup.policy"].includes("compact");
-    const read = (log: PartitionLog) => Promise.resolve({ start: log.logStartOffset, end: log.logEndOffset });
-    return await this.#eachOfDeleted(deleted, (folder) => withUnservedLog(this.options, folder, read, { compacts }));
+    return (await copies.deletedLogs(deleted)).map(({ offsets }) => ({
+      start: offsets.firstOffset,
+      end: offsets.endOffset,
+    }));
   }
 
   /** Makes the checks of {@link install} that need no files. Resolves to the limits before any is lifted. */
@@ -483,7 +516,7 @@ function offsetsWithin({ offsets, partitions }: PastTopic, later: readonly Group
     .map((one) => ({ ...one, offset: Math.min(Number(one.offset), partitions[one.partition].endOffset) }));
 }
 
-/** The receipt of an erasure finds clones by these names. IDs would not do, since a restore changes them. */
+/** The receipt of an erasure looks for copies among the topics that have had one of these names. */
 function originsOf({ name, topic }: Installation): string[] | undefined {
   const origins = [...new Set([...topic.origins ?? [], topic.name ?? name])].filter((origin) => origin !== name);
   return origins.length > 0 ? origins : undefined;

@@ -1,6 +1,6 @@
 /** ListSnapshots, CreateSnapshot, DeleteSnapshot and SnapshotStep: APIs of kaas. */
 
-import { isListed, type Snapshot } from "../../../backup/snapshots/snapshot_store.ts";
+import { holesIn, isListed, type Snapshot } from "../../../backup/snapshots/snapshot_store.ts";
 import { CoalescedTask } from "../../../base/async/coalesced_task.ts";
 import { ErrorCode, isRefusal, KafkaError } from "../../../base/errors.ts";
 import {
@@ -53,7 +53,9 @@ export function createSnapshotHandler(broker: Broker) {
       }
       const snapshot = await broker.snapshots.take({ kind: "manual", name, topics, progress });
       access.changed("snapshot created", { snapshot: snapshot.id });
-      return { ...summaryOf(snapshot, access), heldMs: snapshot.heldMs };
+      const holes = holesIn(snapshot, await broker.snapshots.store.partitionsOf(snapshot))
+        .filter(({ topic }) => access.sees("topic", topic));
+      return { ...summaryOf(snapshot, access), heldMs: snapshot.heldMs, holes };
     },
   );
 }

@@ -4,12 +4,13 @@ import type { GivenSettings } from "../../../backup/restored_settings.ts";
 import { CoalescedTask } from "../../../base/async/coalesced_task.ts";
 import { ErrorCode, isRefusal, KafkaError } from "../../../base/errors.ts";
 import { topicNameProblem } from "../../../cluster/topics/topic_name.ts";
-import type { Topic } from "../../../cluster/topics/topic_registry.ts";
 import {
   abortTransactionsRequest,
   abortTransactionsResponse,
   cloneTopicRequest,
   cloneTopicResponse,
+  findCopiesRequest,
+  findCopiesResponse,
   importTopicsRequest,
   importTopicsResponse,
   listDeletedTopicsRequest,
@@ -19,6 +20,8 @@ import {
   restoreOffsetsRequest,
   restoreOffsetsResponse,
   restoreTopicRequest,
+  tryUndeleteRequest,
+  tryUndeleteResponse,
   undeleteTopicRequest,
   undeleteTopicResponse,
 } from "../../../protocol/messages/snapshots.ts";
@@ -55,6 +58,9 @@ function checkCopy(access: Access, { topic, newName, configs }: Copy): ErrorCode
   return checkCreation(access, newName, configs) || access.check("Write", "topic", newName) ||
     (topic === newName ? ErrorCode.NONE : access.check("Read", "topic", topic));
 }
+
+export const mayDescribe: AccessRule<{ readonly topic: string; readonly newName?: string }> = (access, params) =>
+  access.check("Describe", "topic", params.topic) || access.check("Describe", "topic", params.newName ?? params.topic);
 
 export const mayPurge: AccessRule<{ readonly topic: string }> = (access, { topic }) => checkDeletion(access, topic);
 
@@ -97,12 +103,17 @@ export function listDeletedTopicsHandler(
     async handle(_request, _context, access) {
       const all = await listings.run("").catch(refusalOfFailure);
       if (isRefusal(all)) return { ...errorFor(access, all), topics: [] };
-      const sees = (name: string) => access.sees("topic", name);
-      const visible = <T extends Pick<Topic, "name" | "origins">>(topics: readonly T[]) =>
-        topics.filter(({ name }) => sees(name)).map((one) => ({ ...one, origins: one.origins?.filter(sees) ?? [] }));
-      return { topics: visible(all), clones: visible([...broker.topics.all()].filter(({ origins }) => origins)) };
+      return { topics: all.filter(({ name }) => access.sees("topic", name)) };
     },
   };
+}
+
+/** Leaves out the topics that the caller may not describe, and the snapshots unless it may describe the cluster. */
+export function findCopiesHandler(broker: Broker) {
+  return jobHandler(broker, findCopiesRequest, findCopiesResponse, async ({ topic }, access) => {
+    const copies = await broker.copies.of(topic, (name) => access.sees("topic", name));
+    return copies.filter(({ place }) => place !== "snapshot" || access.holds("Describe", "cluster"));
+  });
 }
 
 export function purgeTopicHandler(broker: Broker) {
@@ -111,6 +122,15 @@ export function purgeTopicHandler(broker: Broker) {
     if (count > 0) access.changed("topic purged", { topic: params.topic });
     return count;
   });
+}
+
+export function tryUndeleteHandler(broker: Broker) {
+  return jobHandler(
+    broker,
+    tryUndeleteRequest,
+    tryUndeleteResponse,
+    async (params) => await broker.copies.keptByDeleted(params.newName, await broker.recovery.findDeleted(params)),
+  );
 }
 
 export function undeleteTopicHandler(broker: Broker) {

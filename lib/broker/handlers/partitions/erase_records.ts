@@ -75,7 +75,8 @@ export function finishErasureHandler(broker: Broker): CheckingHandler<FinishRequ
         if (!await broker.scrubWals()) {
           throw new KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, "a write-ahead log could not be emptied");
         }
-        await broker.backups()?.storeErasures(topic).catch((error) => {
+        await broker.eraser.catchUp();
+        await broker.backups()?.storeErasures().catch((error) => {
           const why = errorText(error, { forPeople: true });
           throw new KafkaError(ErrorCode.POLICY_VIOLATION, `the backup does not know of the erasure yet: ${why}`);
         });

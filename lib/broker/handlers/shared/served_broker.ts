@@ -24,6 +24,7 @@ import type { Disk } from "../../../volume/disk/disk.ts";
 import type { Backups } from "../../backup/backups.ts";
 import { Jobs } from "../../backup/snapshots/jobs.ts";
 import { Snapshots } from "../../backup/snapshots/snapshots.ts";
+import type { TopicCopies } from "../../backup/snapshots/topic_copies.ts";
 import { TopicRecovery } from "../../backup/snapshots/topic_recovery.ts";
 import type { Measurements } from "../../metrics/broker_metrics.ts";
 import type { ClientTelemetry } from "../../metrics/client_telemetry.ts";
@@ -75,7 +76,7 @@ export interface Broker {
   readonly cluster: Cluster;
   readonly topics: Topics;
   readonly partitions: Partitions;
-  readonly eraser: Pick<RecordEraser, "erase">;
+  readonly eraser: Pick<RecordEraser, "erase" | "catchUp">;
   /** See `WalSweeper.scrub`. */
   scrubWals(): Promise<boolean>;
   readonly producerIds: ProducerIds;
@@ -85,6 +86,7 @@ export interface Broker {
   readonly verificationGuards: VerificationGuards;
   readonly schemas: Schemas;
   readonly snapshots: Snapshots;
+  readonly copies: Pick<TopicCopies, "of" | "keptByDeleted">;
   readonly recovery: TopicRecovery;
   readonly jobs: Jobs;
   /** Returns null without `backup.url`. */

@@ -4,11 +4,13 @@ import { KeyedMutex } from "../../../base/async/mutex.ts";
 import { sleep } from "../../../base/clock.ts";
 import { ErrorCode, KafkaError } from "../../../base/errors.ts";
 import { errorText } from "../../../base/observability/logger.ts";
-import { Erasures } from "../../../cluster/topics/erasures.ts";
+import { type ErasureList, livingTopicOf } from "../../../cluster/topics/erasure_list.ts";
+import type { Topics } from "../../../cluster/topics/topic_registry.ts";
 import type { ErasurePlan } from "../../../storage/erasure/log_eraser.ts";
 import type { PartitionLog } from "../../../storage/partition_log.ts";
 import type { Platform } from "../../../volume/platform.ts";
 import type { Partition } from "../partition.ts";
+import type { Partitions } from "../partitions.ts";
 import type { LogMaintenance } from "./log_maintenance.ts";
 
 /** The pause before an interrupted rewrite is tried again, and before a failed one may be. */
@@ -21,8 +23,10 @@ export interface ErasureOrder {
   readonly validateOnly: boolean;
 }
 
-export interface RecordEraserOptions extends Pick<Platform, "disk" | "clock" | "logger"> {
-  readonly dataFolder: string;
+export interface RecordEraserOptions extends Pick<Platform, "clock" | "logger"> {
+  readonly erasures: ErasureList;
+  readonly topics: Pick<Topics, "get">;
+  readonly partitions: Pick<Partitions, "all">;
   readonly maintenance: Pick<LogMaintenance, "withCleaner">;
 }
 
@@ -40,19 +44,30 @@ export class RecordEraser {
    * @throws {KafkaError} @throws {DiskError}
    */
   erase(partition: Partition, order: ErasureOrder, onAccepted: (plan: ErasurePlan) => void): Promise<ErasurePlan> {
-    const { disk, dataFolder } = this.options;
+    const { erasures, topics } = this.options;
     return this.#erasing.run(partition.folder, async () => {
       const log = await logOf(partition);
       const plan = await log.eraser.plan(order.offsets.toSorted((a, b) => a - b), order.includesDeleted);
       if (order.validateOnly) return plan;
       // The cluster's list comes first: once the partition has its own, no search finds the records again.
-      const erasure = { topic: partition.topic, partition: partition.index, ...plan.added };
-      if (erasure.offsets.length > 0) await new Erasures(disk, dataFolder).add([erasure]);
-      await log.eraser.accept(plan);
+      const topic = livingTopicOf(topics, partition);
+      await log.eraser.accept(plan, await erasures.record(topic, partition.index, log.eraser.log, plan.added));
       onAccepted(plan);
       await this.#apply(partition, log, order.includesDeleted);
       return plan;
     });
+  }
+
+  /** Lists the cluster's erasures anew. Each open partition that disagrees with them catches up. @throws {DiskError} */
+  async catchUp(): Promise<void> {
+    const { erasures, topics, partitions } = this.options;
+    await erasures.names();
+    for (const partition of partitions.all()) {
+      const erased = partition.servingLog?.erased;
+      if (erased && !erasures.agreesWith(livingTopicOf(topics, partition), partition.index, erased)) {
+        this.resume(partition);
+      }
+    }
   }
 
   /** Completes a partition's erasures in the background. After a failure, its log asks again. */
@@ -76,10 +91,13 @@ export class RecordEraser {
   }
 
   async #apply(partition: Partition, log: PartitionLog, includesDeleted: boolean): Promise<void> {
-    const { clock, maintenance } = this.options;
+    const { clock, maintenance, erasures, topics } = this.options;
     const { space } = partition;
     // Half of the free space stays for producers, offsets and takeovers.
     const hasFreeSpace = (bytes: number) => !space?.isExhausted && bytes <= (space?.size?.freeBytes ?? Infinity) / 2;
+    const { erased } = log;
+    const agreed = await erasures.exchange(livingTopicOf(topics, partition), partition.index, log.eraser.log, erased);
+    if (agreed !== erased) await log.eraser.save(agreed);
     await log.eraser.check();
     if (!log.eraser.hasPending && !includesDeleted) return;
     while (

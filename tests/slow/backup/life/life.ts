@@ -81,7 +81,10 @@ export class Life implements AsyncDisposable {
     });
     const records = added.map(({ key, value }, at) => ({ key, value, timestamp: FIRST_MS + entries.length + at }));
     const { wire } = this.#site;
-    const input = { ...wire.produceInput(topic.name, { [partition]: buildBatch({ records, ...producer }) }), ...producer };
+    const input = {
+      ...wire.produceInput(topic.name, { [partition]: buildBatch({ records, ...producer }) }),
+      ...producer,
+    };
     await until(async () => {
       const { responses } = await wire.client.call(produceRequest, produceResponse, 12, input);
       const [{ errorCode, baseOffset }] = responses[0].partitionResponses;
@@ -107,7 +110,8 @@ export class Life implements AsyncDisposable {
     assert.equal(await producer.end(commits), ErrorCode.NONE);
     for (const entry of added) entry.state = commits ? "committed" : "aborted";
     entries.push(this.#model.marker());
-    await until(async () => /Complete/.test(await this.#text(`transactions describe ${transactionalId}`)), "the end");
+    // Until the end is durable, a crash would repeat the marker.
+    await until(async () => await producer.init() === ErrorCode.NONE, "the end of the transaction");
   }
 
   /** The broker chooses which of the former values go. */

@@ -72,7 +72,9 @@ export class Model {
     const records = this.records(topic, partition);
     const { key, state } = records.find((one) => one.offset === offset)!;
     const takesOlder = topic.compacts && state === "committed";
-    const doomed = records.filter((one) => one.offset === offset || takesOlder && one.offset < offset && one.key === key);
+    const doomed = records.filter((one) =>
+      one.offset === offset || takesOlder && one.offset < offset && one.key === key
+    );
     for (const one of doomed) this.erasedIn(topic).set(one.number, takesOlder && one.offset === offset);
     return doomed.map((one) => one.offset);
   }

@@ -9,6 +9,9 @@ import { change, list, query, text, textsByName } from "./operation.ts";
 
 const deletedTopic = { topic: text, topicId: z.guid() };
 
+/** The preview shows what a snapshot lacks, and the person confirms that. */
+const acceptsLosses = true;
+
 export const snapshots = {
   deletedTopics: query({}, async (_, client) => (await listDeletedTopics(client)).reverse()),
   undeleteTopic: change(
@@ -27,10 +30,12 @@ export const snapshots = {
   ),
   cloneTopic: change(
     { snapshot: text, topic: text, newName: text, settings: textsByName.optional() },
-    ({ snapshot, ...params }, client) => planCopy(client, { kind: "clone", ...params, from: { snapshot } }),
+    ({ snapshot, ...params }, client) =>
+      planCopy(client, { kind: "clone", ...params, from: { snapshot, acceptsLosses } }),
   ),
   restoreTopic: change(
     { snapshot: text, topic: text },
-    ({ snapshot, topic }, client) => planCopy(client, { kind: "restore", topic, newName: topic, from: { snapshot } }),
+    ({ snapshot, topic }, client) =>
+      planCopy(client, { kind: "restore", topic, newName: topic, from: { snapshot, acceptsLosses } }),
   ),
 };
