@@ -89,8 +89,8 @@ export async function snapshotSchedule(client: ClusterClient) {
 
 /** Returns the topics that can be undeleted, oldest first. */
 export async function listDeletedTopics(client: ClusterClient) {
-  return requireSuccess("deleted topics", await client.any(listDeletedTopicsRequest, listDeletedTopicsResponse, {}))
-    .topics;
+  const reply = await client.any(listDeletedTopicsRequest, listDeletedTopicsResponse, {});
+  return requireSuccess("deleted topics", reply).topics.map(({ origins: _, ...topic }) => topic);
 }
 
 export async function copiesOf(client: ClusterClient, params: Order<typeof findCopiesRequest>): Promise<TopicCopy[]> {

@@ -81,8 +81,12 @@ export const listDeletedTopicsResponse = response(914, "ListDeletedTopics", {
       deletedBy: string().nullable(0).default(null).tagged(0, 0),
       /** Those in its segments. Measured only if several have the name; otherwise -1. */
       bytes: int64().default(-1).tagged(1, 0),
+      /** The names of the topics that its records were cloned from. */
+      origins: array(string()).tagged(2, 0),
     }),
   ),
+  /** The live topics that have such origins. The consoles of the previous release make their receipts from these. */
+  clones: array(struct({ name: string(), origins: array(string()) })).tagged(0, 0),
 });
 
 /** Compares a topic with its copies on the volume; see `lib/broker/backup/snapshots/topic_copies.ts`. */

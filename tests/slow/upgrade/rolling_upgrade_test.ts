@@ -2,15 +2,15 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { FORMAT_VERSION } from "../../../lib/volume/state/format_version.ts";
+import { FORMAT_VERSION, OLDEST_PEER_FORMAT } from "../../../lib/volume/state/format_version.ts";
 import { Cluster, longSessions } from "../../support/brokers/cluster_load.ts";
 import { KeyedLoad } from "../../support/brokers/keyed_load.ts";
 import { adminText } from "../../support/processes/admin.ts";
-import { type BrokerProcess, startBroker } from "../../support/processes/broker_process.ts";
+import { type BrokerProcess, startBroker, until } from "../../support/processes/broker_process.ts";
 import { succeeds } from "../../support/processes/programs.ts";
 import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
-const PREVIOUS_RELEASE = "a485db8a";
+const PREVIOUS_RELEASE = "fb07f441";
 const OLDER_RELEASES = [
   ["0.2.0", "7fda2066"],
   ["0.7.0", "3ea371cd"],
@@ -93,8 +93,11 @@ Deno.test(
     await load.progress();
     await brokers[0].restart();
     await settle();
+    assert.equal(formatOf(`${folder}/data`), OLDEST_PEER_FORMAT);
     await brokers[2].kill();
     await load.progress();
+    await until(() => formatOf(`${folder}/data`) === FORMAT_VERSION, "the format to rise");
+    await assert.rejects(start(2, oldBroker), /unknown data format/);
     await start(2);
     await settle();
     await brokers[1].kill();

@@ -72,6 +72,7 @@ export async function openStorage(options: BrokerStorageOptions) {
     config,
     dataFolder,
     folders,
+    format: { isCurrent: true },
     // File operations bypass this disk, which would report them as hung whenever a test advances the clock.
     guardedDisk: new GuardedDisk({ disk, clock, logger, config }),
     membership,

@@ -10,6 +10,7 @@ import { CoordinatorCalls } from "../../../lib/broker/backup/snapshots/coordinat
 import { Jobs } from "../../../lib/broker/backup/snapshots/jobs.ts";
 import { SnapshotParticipant } from "../../../lib/broker/backup/snapshots/snapshot_participant.ts";
 import { Snapshots } from "../../../lib/broker/backup/snapshots/snapshots.ts";
+import { TopicCopies } from "../../../lib/broker/backup/snapshots/topic_copies.ts";
 import { TopicHistory } from "../../../lib/broker/backup/snapshots/topic_history.ts";
 import { TopicRecovery } from "../../../lib/broker/backup/snapshots/topic_recovery.ts";
 import type { Broker } from "../../../lib/broker/handlers/shared/served_broker.ts";
@@ -97,16 +98,23 @@ export class TestBroker {
       connections,
       barrier,
       snapshotStore,
+      erasures: storage.erasures,
     };
+    const eraser = {
+      erase: () => Promise.reject(new Error("this broker has no cleaner")),
+      catchUp: () => Promise.resolve(),
+    };
+    const copies = new TopicCopies({ ...parts, topicStore });
     const snapshots = new Snapshots({
       ...parts,
       clusterFiles,
-      participant: new SnapshotParticipant({ ...parts, coordinators }),
+      participant: new SnapshotParticipant({ ...parts, coordinators, eraser }),
     });
     const recovery = new TopicRecovery({
       ...parts,
       topicStore,
       snapshots,
+      copies,
       history: new TopicHistory(parts),
       coordinatorCalls: new CoordinatorCalls({ ...parts, groups, transactions }),
     });
@@ -123,7 +131,8 @@ export class TestBroker {
         partitions,
         groups,
         transactions,
-        eraser: { erase: () => Promise.reject(new Error("this broker has no cleaner")) },
+        eraser,
+        copies,
         scrubWals: () => Promise.resolve(false),
         shares: new SharePartitions({
           ...platform,

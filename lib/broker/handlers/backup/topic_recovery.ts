@@ -4,6 +4,7 @@ import type { GivenSettings } from "../../../backup/restored_settings.ts";
 import { CoalescedTask } from "../../../base/async/coalesced_task.ts";
 import { ErrorCode, isRefusal, KafkaError } from "../../../base/errors.ts";
 import { topicNameProblem } from "../../../cluster/topics/topic_name.ts";
+import type { Topic } from "../../../cluster/topics/topic_registry.ts";
 import {
   abortTransactionsRequest,
   abortTransactionsResponse,
@@ -103,7 +104,10 @@ export function listDeletedTopicsHandler(
     async handle(_request, _context, access) {
       const all = await listings.run("").catch(refusalOfFailure);
       if (isRefusal(all)) return { ...errorFor(access, all), topics: [] };
-      return { topics: all.filter(({ name }) => access.sees("topic", name)) };
+      const sees = (name: string) => access.sees("topic", name);
+      const visible = <T extends Pick<Topic, "name" | "origins">>(topics: readonly T[]) =>
+        topics.filter(({ name }) => sees(name)).map((one) => ({ ...one, origins: one.origins?.filter(sees) ?? [] }));
+      return { topics: visible(all), clones: visible([...broker.topics.all()].filter(({ origins }) => origins)) };
     },
   };
 }

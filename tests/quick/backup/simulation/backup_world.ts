@@ -92,6 +92,8 @@ export class BackupWorld {
       config,
       clusterId,
       dataFolders,
+      format: { isCurrent: true },
+      site: () => ({ nodeId: 0, hosts: [], liveHosts: [] }),
       folders: this.storage.folders,
       snapshots: {
         store: snapshots.store,

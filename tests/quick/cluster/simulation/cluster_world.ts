@@ -199,6 +199,7 @@ export class ClusterWorld {
         const hasHang = (path: string) => guardedDisk.threadsAt(path).hungCount > 0;
         const platform = { disk, clock: gate.clock, random: this.random.fork(), logger };
         const node = await joinCluster(platform, {
+          format: { isCurrent: true },
           guardedDisk,
           config,
           authorizer: noAuthorizer,

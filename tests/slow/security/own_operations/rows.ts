@@ -112,6 +112,8 @@ export const API_ROWS: Readonly<Record<string, Rows>> = {
   ],
   DeleteSnapshot: [{ input: { snapshot: "api" }, ...administers }],
   ListDeletedTopics: [{ reads: [READ.topic("gone-1")], shows: /gone-1/ }],
+  FindCopies: [{ input: { topic: "orders" }, reads: [READ.topic("orders")] }],
+  TryUndelete: [{ input: { topic: "gone-1", newName: "orders" }, reads: [READ.topic("gone-1"), READ.topic("orders")] }],
   PurgeTopic: [{ input: { topic: "gone-1" }, writes: [WRITE.deletion("gone-1")] }],
   UndeleteTopic: [
     { input: { topic: "gone-2", newName: "gone-2" }, writes: [WRITE.deletion("gone-2"), WRITE.newTopic("gone-2")] },

@@ -13,6 +13,7 @@ import type { Logger } from "../../../../../lib/base/observability/logger.ts";
 import { Healer } from "../../../../../lib/broker/backup/healer.ts";
 import { SegmentMover } from "../../../../../lib/broker/backup/segment_mover.ts";
 import type { CoordinatorCalls } from "../../../../../lib/broker/backup/snapshots/coordinator_calls.ts";
+import { TopicCopies } from "../../../../../lib/broker/backup/snapshots/topic_copies.ts";
 import { TopicHistory } from "../../../../../lib/broker/backup/snapshots/topic_history.ts";
 import { TopicRecovery } from "../../../../../lib/broker/backup/snapshots/topic_recovery.ts";
 import { createTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
@@ -84,7 +85,13 @@ export class RepairBroker {
       logConfigOf: logConfigLookup(topics, config),
       reloadSettings: () => Promise.resolve(),
     });
-    this.#eraser = new RecordEraser({ ...platform, dataFolder, maintenance: this.#maintenance });
+    this.#eraser = new RecordEraser({
+      ...platform,
+      erasures: storage.erasures,
+      topics,
+      partitions,
+      maintenance: this.#maintenance,
+    });
     storage.erasing.onPending = (partition) => this.#eraser.resume(partition);
     const sweeping = { ...platform, ...storage, store: topicStore, dataFolders: [dataFolder] };
     const membership = { ...storage.membership, record: { ...storage.membership.record, nodeId: options.nodeId } };
@@ -98,6 +105,8 @@ export class RepairBroker {
       dataFolders: [dataFolder],
       folders,
       topicStore,
+      format: { isCurrent: true },
+      site: () => ({ nodeId: 0, hosts: [], liveHosts: [] }),
       isBackupLeader: () => true,
       snapshots: {
         store: broker.snapshots.store,
@@ -130,6 +139,8 @@ export class RepairBroker {
       resources: storage.resources,
       snapshots,
       history: new TopicHistory(parts),
+      copies: new TopicCopies({ ...parts, topicStore, resources: storage.resources, erasures: storage.erasures }),
+      erasures: storage.erasures,
       coordinatorCalls: NO_COORDINATORS,
     });
     this.#health = new BrokerHealth(
