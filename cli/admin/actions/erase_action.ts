@@ -1,6 +1,6 @@
 /** Implements `kaas erase`. */
 
-import { type Erasure, planErasure } from "../../../lib/admin/operations/changes/erasure.ts";
+import { type Erasure, planErasure } from "../../../lib/admin/operations/changes/erase_records.ts";
 import type { Planner } from "../../../lib/admin/operations/changes/plan.ts";
 import { searchFor } from "../../../lib/admin/records/matching_offsets.ts";
 import { RegistryClient } from "../../../lib/admin/schemas/client.ts";

@@ -6,7 +6,7 @@ import type { Leaders } from "../../network/client/leaders.ts";
 import { RecordReader } from "../../network/client/record_reader.ts";
 import { partitionKey } from "../../partition_state.ts";
 import { MAX_ERASED_RECORDS } from "../../protocol/messages/erase_records.ts";
-import type { ErasureTarget, Matches, OffsetSearch } from "../operations/changes/erasure.ts";
+import type { ErasureTarget, Matches, OffsetSearch } from "../operations/changes/erase_records.ts";
 import type { RecordDecoder } from "../schemas/record_decoder.ts";
 import { decodeRecord } from "./content.ts";
 import type { RecordFilter } from "./filter.ts";

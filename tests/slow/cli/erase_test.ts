@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
-import { type Erasure, planErasure } from "../../../lib/admin/operations/changes/erasure.ts";
+import { type Erasure, planErasure } from "../../../lib/admin/operations/changes/erase_records.ts";
 import type { Receipt } from "../../../lib/admin/operations/changes/erasure_receipt.ts";
 import { planRecordDeletion } from "../../../lib/admin/operations/changes/records.ts";
 import { eraseRecordsRequest, eraseRecordsResponse } from "../../../lib/protocol/messages/erase_records.ts";

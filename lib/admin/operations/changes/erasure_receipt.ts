@@ -3,7 +3,7 @@
 import { counted } from "../../../base/counted.ts";
 import { tableLines, timeText } from "../../../base/text_table.ts";
 import { partitionKey } from "../../../partition_state.ts";
-import type { Erased } from "../erasure.ts";
+import type { Erased } from "../erase_requests.ts";
 import type { Copies } from "./remaining_copies.ts";
 
 export interface Receipt extends Copies {

@@ -11,7 +11,7 @@ import { keysOf } from "../../../network/client/leaders.ts";
 import { findOffsets, LATEST } from "../../../network/client/offsets.ts";
 import { partitionKey } from "../../../partition_state.ts";
 import { deleteRecordsRequest, deleteRecordsResponse } from "../../../protocol/messages/delete_records.ts";
-import { brokersWithoutErasure, erase } from "../erasure.ts";
+import { brokersWithoutErasure, erase } from "../erase_requests.ts";
 import { existingTopics } from "../partitions.ts";
 import { cutFileLines } from "./erasure_receipt.ts";
 import { type Plan, type Progress, shortList } from "./plan.ts";

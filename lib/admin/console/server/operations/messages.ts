@@ -5,7 +5,7 @@ import { systemClock, systemRandom } from "../../../../base/clock.ts";
 import { CommandFailure } from "../../../../base/command_errors.ts";
 import type { ClusterClient } from "../../../../network/client/cluster_client.ts";
 import { RecordWriter } from "../../../../network/client/record_writer.ts";
-import { planErasure } from "../../../operations/changes/erasure.ts";
+import { planErasure } from "../../../operations/changes/erase_records.ts";
 import { existingTopics } from "../../../operations/partitions.ts";
 import { schemaMarker } from "../../../records/line_schemas.ts";
 import { searchFor } from "../../../records/matching_offsets.ts";

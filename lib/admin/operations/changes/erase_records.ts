@@ -7,7 +7,7 @@ import type { ClusterClient } from "../../../network/client/cluster_client.ts";
 import type { Leaders } from "../../../network/client/leaders.ts";
 import { LATEST, offsetsAt } from "../../../network/client/offsets.ts";
 import { partitionKey } from "../../../partition_state.ts";
-import { brokersWithoutErasure, erase, type Erased, type EraseOrder, joined, tryErasure } from "../erasure.ts";
+import { brokersWithoutErasure, erase, type Erased, type EraseOrder, joined, tryErasure } from "../erase_requests.ts";
 import { existingTopics } from "../partitions.ts";
 import { cutFileLines, offsetRanges, receiptLines, recordCount } from "./erasure_receipt.ts";
 import { type Loss, type Plan, shortList } from "./plan.ts";
