@@ -6,6 +6,7 @@ import { coordinatorKinds } from "../cluster/membership/shard_layout.ts";
 import { BrokerConfig } from "../config/broker_config.ts";
 import type { RequestContext } from "../network/server/handler.ts";
 import { MAX_REQUEST_ELEMENTS } from "../protocol/compile_decoder.ts";
+import { eraseRecordsRequest, MAX_ERASED_RECORDS } from "../protocol/messages/erase_records.ts";
 import type { Broker } from "./handlers/shared/served_broker.ts";
 
 /** Creates the memory budget of a worker's clients, which reports shortages. */
@@ -38,6 +39,9 @@ export function elementLimit(
   return (context) => {
     const isLoggedIn = !context.connectionState.login?.isPending;
     const access = authorizer.accessOf(context, "");
+    // An erasure comes in one request, since each request rewrites segments. Its elements are mere numbers.
+    const isErasing = isLoggedIn && context.apiKey === eraseRecordsRequest.apiKey && access.holdsOnAnyTopic("Delete");
+    if (isErasing) return MAX_ERASED_RECORDS + config.get("max.request.elements");
     const ids = isLoggedIn ? estimatedCount(groups, groupShards) + estimatedCount(transactions, transactionShards) : 0;
     if (isLoggedIn && (access.sees("cluster") || access.sees("group", "*"))) return MAX_REQUEST_ELEMENTS + ids;
     if (version !== topics.version) existing = [...topics.all()].reduce((sum, one) => sum + 1 + one.partitionCount, 0);
