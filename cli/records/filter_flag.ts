@@ -1,6 +1,7 @@
 /** `kaas consume --filter`, with the expressions of the console. */
 
 import { decodeRecord } from "../../lib/admin/records/content.ts";
+import { FieldSurvey } from "../../lib/admin/records/field_survey.ts";
 import { expressionFilter, type RecordFilter } from "../../lib/admin/records/filter.ts";
 import type { RecordDecoder } from "../../lib/admin/schemas/record_decoder.ts";
 import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
@@ -26,7 +27,7 @@ export function parseFilter(expression: string, terminal: Terminal): RecordFilte
 
 /** Matches records, and reports those that it leaves out without having understood them. */
 export class FilterFlag {
-  readonly #isMatch: RecordFilter;
+  readonly #survey: FieldSurvey;
   #undecoded = 0;
 
   /**
@@ -34,25 +35,25 @@ export class FilterFlag {
    * @throws {UsageError}
    */
   constructor(expression: string, private readonly terminal: Terminal, private readonly isStrict: boolean) {
-    this.#isMatch = parseFilter(expression, terminal);
+    this.#survey = new FieldSurvey(parseFilter(expression, terminal));
   }
 
   /** @throws {CommandFailure} */
   async matches(record: ReadRecord, decoder: RecordDecoder): Promise<boolean> {
-    const decoded = await decodeRecord(record, decoder);
-    if (this.#isMatch(decoded)) return true;
-    const problem = decoded.value?.problem ?? decoded.key?.problem;
-    if (problem === undefined) return false;
-    if (this.isStrict) throw new CommandFailure(problemText(record, problem));
-    if (this.#undecoded++ === 0) {
-      this.terminal.err(`${problemText(record, problem)}. The filter sees only the bytes of such records.\n`);
-    }
+    const verdict = this.#survey.judge(record.topic, await decodeRecord(record, decoder));
+    if (typeof verdict === "boolean") return verdict;
+    const problem = problemText(record, verdict.reason);
+    if (this.isStrict) throw new CommandFailure(problem);
+    if (this.#undecoded++ === 0) this.terminal.err(`${problem}. Such records may match, and are left out.\n`);
     return false;
   }
 
-  /** Says how many records may be missing from the output. */
+  /** Says why records may be missing from the output. */
   report(): void {
+    for (const { text } of this.#survey.gaps()) this.terminal.err(`Note that ${text}.\n`);
     if (this.#undecoded === 0) return;
-    this.terminal.err(`The filter left out ${counted(this.#undecoded, "record")} that could not be decoded.\n`);
+    this.terminal.err(
+      `The filter left out ${counted(this.#undecoded, "record")} that could not be decoded or compared.\n`,
+    );
   }
 }

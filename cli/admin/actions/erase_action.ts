@@ -21,11 +21,11 @@ export interface EraseOptions extends ConnectedOptions {
 }
 
 export async function erase(context: CommandContext, names: readonly string[], options: EraseOptions): Promise<void> {
-  const { filter, offset: offsets } = options;
-  if (filter === undefined && offsets === undefined) {
+  const { filter: expression, offset: offsets } = options;
+  if (expression === undefined && offsets === undefined) {
     throw new UsageError(["expected --filter EXPRESSION or --offset N"]);
   }
-  const isMatch = filter === undefined ? undefined : parseFilter(filter, context.terminal);
+  const filter = expression === undefined ? undefined : parseFilter(expression, context.terminal);
   await withCluster(context, options, async (client) => {
     const keys = await topicsAndPartitions(client, names, "TOPIC");
     if (offsets !== undefined && keys.length > 1) {
@@ -35,7 +35,7 @@ export async function erase(context: CommandContext, names: readonly string[], o
     const planner: Planner<Erasure> = (params) =>
       withProgress(
         context.terminal,
-        (onProgress) => planErasure(client, params, isMatch && searchFor({ isMatch, decoder, onProgress })),
+        (onProgress) => planErasure(client, params, filter && searchFor({ filter, decoder, onProgress })),
       );
     const targets = keys.map((key) => ({ ...key, offsets }));
     printOutcome(context, options, await outcomeOf(context, options, client, planner, { targets }));

@@ -56,11 +56,11 @@ export interface Changes {
   deleteTopic: { topic: string };
   /** The offset -1 is the end. */
   deleteRecords: { cuts: (TopicPartition & { offset: number })[] };
-  /** A target without offsets is searched from `start` on. A preview pins the offsets, and what it could not decode. */
+  /** A target without offsets is searched from `start` on. A preview pins the offsets, and what it may have missed. */
   eraseRecords: {
     targets: (TopicPartition & { topicId?: string | undefined; offsets?: number[]; start?: number })[];
     search?: Pick<Search, "filter" | "filterIn" | "timeZone" | "nowMs">;
-    undecoded?: { count: number; first: string } | null;
+    gaps?: { undecodedRecords: number; reasons: string[] };
   };
   undeleteTopic: {
     topic: string;
@@ -345,7 +345,7 @@ export interface SearchStep {
   topicId?: string;
   nowMs?: number | undefined;
   messages: Message[];
-  /** How many records this step has searched, and how many of those could not be decoded. */
+  /** How many records this step has searched, and how many of those could not be decoded or compared. */
   searched: number;
   undecoded: number;
   /** Why the first of them could not. */

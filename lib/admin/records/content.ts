@@ -1,6 +1,6 @@
 /** Records as filters and people see them: as text, as JSON, or decoded with a registered schema. */
 
-import { Buffer } from "node:buffer";
+import { Buffer, isUtf8 } from "node:buffer";
 import { errorText } from "../../base/observability/logger.ts";
 import type { ReadRecord } from "../../network/client/record_reader.ts";
 import type { RecordPart } from "../../registry/schema_ids.ts";
@@ -10,6 +10,11 @@ import { parseValues } from "./values.ts";
 /** Larger data is not parsed, since the result can take many times its size. */
 const MAX_PARSED_BYTES = 4 << 20;
 const MAX_PROBLEM_LENGTH = 1024;
+
+/** Replaces the escapes of JSON with their characters. */
+export function unescaped(text: string): string {
+  return text.replace(/\\(?:u[\da-fA-F]{4}|["\\/bfnrt])/g, (escape) => JSON.parse(`"${escape}"`));
+}
 
 /** A key, a value or a header's value. */
 export class Content {
@@ -24,7 +29,7 @@ export class Content {
   constructor(
     bytes: Uint8Array,
     readonly decoded: Decoded | null = null,
-    public problem?: string,
+    readonly problem?: string,
     readonly isOutage = false,
   ) {
     this.bytes = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
@@ -37,8 +42,7 @@ export class Content {
 
   /** The text as a reader means it. JSON may spell any character as an escape. */
   get plainText(): string {
-    if (!this.text.includes("\\") || this.json === null) return this.text;
-    return this.text.replace(/\\(?:u....|.)/g, (escape) => JSON.parse(`"${escape}"`));
+    return this.text.includes("\\") && this.json ? unescaped(this.text) : this.text;
   }
 
   /** Null unless the text is JSON. Numbers have the types of the schema. */
@@ -46,21 +50,27 @@ export class Content {
     if (this.#json !== undefined) return this.#json;
     try {
       const { decoded } = this;
-      if (decoded) return this.#json = { value: parseValues(decoded.known.schema.decode(decoded.data, "typed")) };
-      return this.#json = this.#looksLikeJson() ? { value: parseValues(this.text.trimStart()) } : null;
+      if (decoded) return this.#json = { value: parseValues(decoded.known.schema.decode(decoded.data, "typed"), true) };
+      const mayBeJson = this.bytes.length <= MAX_PARSED_BYTES && /^\s*[[{"]/.test(this.text);
+      return this.#json = mayBeJson ? { value: parseValues(this.text.trimStart()) } : null;
     } catch {
       return this.#json = null;
     }
   }
 
-  /** Returns the JSON for a filter to select from. If that is broken, the filter's answer has a {@link problem}. */
-  members(): unknown {
-    if (this.json === null && this.#looksLikeJson()) this.problem ??= "the text is not valid JSON";
-    return this.json?.value;
+  get isBinary(): boolean {
+    return !isUtf8(this.bytes) || /[^\P{Cc}\t\n\r]/u.test(this.text);
   }
 
-  #looksLikeJson(): boolean {
-    return this.bytes.length <= MAX_PARSED_BYTES && /^\s*[[{]/.test(this.text);
+  /** Why data without {@link json} may have fields all the same. Plain text has none. */
+  get obstacle(): string | undefined {
+    if (this.problem !== undefined) return this.problem;
+    if (this.decoded || /^\s*"?[[{]/.test(this.text)) return "the text is not valid JSON";
+    return this.isBinary ? "binary data has no schema; search it with contains" : undefined;
+  }
+
+  toJSON(): string {
+    return this.text;
   }
 }
 

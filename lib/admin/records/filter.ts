@@ -2,9 +2,21 @@
 
 import jsepModule from "jsep";
 import { CommandFailure } from "../../base/command_errors.ts";
-import { exactJson } from "../../base/int64.ts";
-import { Content, type DecodedRecord } from "./content.ts";
-import { compareNumbers, isNumber, LongNumber, negated, numberOf, Time } from "./values.ts";
+import {
+  contains,
+  Doubt,
+  isCompound,
+  isEqual,
+  isOrdered,
+  member,
+  Quoted,
+  Repeated,
+  some,
+  textOf,
+} from "./comparison.ts";
+import type { Verdict } from "./comparison.ts";
+import type { Content, DecodedRecord } from "./content.ts";
+import { isPlainNumber, negated, numberOf, Time, type TimeParser, WrittenNumber } from "./values.ts";
 
 /** The syntax that is allowed. */
 type Node =
@@ -13,7 +25,9 @@ type Node =
   | { type: "MemberExpression"; object: Node; property: Node & { name: string }; computed: boolean }
   | { type: "UnaryExpression"; operator: string; argument: Node }
   | { type: "BinaryExpression"; operator: string; left: Node; right: Node };
-type Term = (record: DecodedRecord) => unknown;
+/** Is told whether a record has a field, such as `value.customer`. Returns what stands for a missing one. */
+export type FieldWatch = (name: string, isThere: boolean) => Doubt | null;
+type Term = (record: DecodedRecord, watch: FieldWatch) => unknown;
 
 /** The package's types do not describe its ES module. */
 const jsep = jsepModule as unknown as { (text: string): Node; addBinaryOp(name: string, precedence: number): void };
@@ -29,59 +43,45 @@ function sought(text: string): string {
   return text;
 }
 
-/** Caches the text of objects, since an expression may refer to the same large object many times. */
-const texts = new WeakMap<object, string>();
-
-function textOf(value: unknown): string {
-  if (typeof value !== "object" || value === null) return String(value);
-  if (value instanceof Content) return value.plainText;
-  if (value instanceof LongNumber) return value.text;
-  if (value instanceof Time) return textOf(value.number);
-  try {
-    if (!texts.has(value)) texts.set(value, exactJson(value));
-  } catch {
-    // The value is nested too deeply.
-    texts.set(value, "");
-  }
-  return texts.get(value)!;
+function truthOf(value: unknown): Verdict {
+  return value instanceof Doubt ? value : Boolean(value instanceof WrittenNumber ? Number(value.text) : value);
 }
 
-/** Compares as times if both sides are, as numbers if one side is, and otherwise as text. NaN if that is impossible. */
-function order(a: unknown, b: unknown): number {
-  if (a === null || b === null) return a === b ? 0 : NaN;
-  const first = Time.of(a);
-  const second = Time.of(b);
-  if (first && second && first.kind === second.kind) return Math.sign(Number(first.nanos - second.nanos));
-  const x = textOf(a);
-  const y = textOf(b);
-  return isNumber(a) || isNumber(b) ? compareNumbers(x, y) : x < y ? -1 : Number(x > y);
+function not(verdict: Verdict): Verdict {
+  return verdict instanceof Doubt ? verdict : !verdict;
 }
 
+/** One side of `||` and `&&` can decide, even if the other is in doubt. */
 const operators: Record<string, (a: unknown, b: unknown) => unknown> = {
-  "||": (a, b) => a || b,
-  "&&": (a, b) => a && b,
-  "==": (a, b) => order(a, b) === 0,
-  "!=": (a, b) => order(a, b) !== 0,
-  "<": (a, b) => order(a, b) < 0,
-  "<=": (a, b) => order(a, b) <= 0,
-  ">": (a, b) => order(a, b) > 0,
-  ">=": (a, b) => order(a, b) >= 0,
-  "contains": (a, b) => a !== null && textOf(a).includes(sought(textOf(b))),
+  "||": (a, b) => a instanceof Doubt ? b === true || a : truthOf(a) ? a : b,
+  "&&": (a, b) => a instanceof Doubt ? truthOf(b) && a : truthOf(a) ? b : a,
+  "==": isEqual,
+  "!=": (a, b) => not(isEqual(a, b)),
+  "<": (a, b) => isOrdered(a, b, (sign) => sign < 0),
+  "<=": (a, b) => isOrdered(a, b, (sign) => sign <= 0),
+  ">": (a, b) => isOrdered(a, b, (sign) => sign > 0),
+  ">=": (a, b) => isOrdered(a, b, (sign) => sign >= 0),
+  "contains": (a, b) => {
+    const wanted = sought(textOf(b));
+    if (a instanceof Time && a.isNumber) return new Doubt("a time that is stored as a number has no text to search");
+    return b !== null && contains(a, wanted, (text) => text.includes(wanted));
+  },
 };
 
 /** With a schema, a key or value may be a mere string, number, time or null. */
 function scalarOf(content: Content | null): unknown {
   const value = content?.decoded ? content.json?.value : undefined;
-  return value === undefined || (typeof value === "object" && value !== null && !isNumber(value)) ? content : value;
+  return value === undefined || isCompound(value) ? content : value;
 }
 
-function member(owner: unknown, name: string): unknown {
-  const object = Object(owner instanceof Content ? owner.members() : owner);
-  return !isNumber(object) && Object.hasOwn(object, name) ? object[name] : null;
+function headersOf({ headers }: DecodedRecord): unknown {
+  return Object.fromEntries(
+    Map.groupBy(headers, ([name]) => name).entries().map(([name, all]) => {
+      const values = all.map(([, value]) => value?.bytes.length === 0 ? "" : value);
+      return [name, values.length === 1 ? values[0] : Repeated.from(values)];
+    }),
+  );
 }
-
-/** Returns ms since 1970 for a time that a person has written, or NaN. */
-type TimeParser = (text: string) => number;
 
 const ESCAPES: Readonly<Record<string, string>> = { n: "\n", r: "\r", t: "\t", b: "\b", f: "\f", v: "\v" };
 
@@ -97,11 +97,6 @@ function readEscapes(node: Node): void {
       throw new Error(`${escape} is no escape; write \\\\ for a backslash, or \\u and four hexadecimal digits`);
     });
   }
-}
-
-/** Returns whether a node is quoted text that is no number. */
-function isWord(node: Node): node is Node & { type: "Literal"; value: string } {
-  return node.type === "Literal" && typeof node.value === "string" && Number.isNaN(numberOf(node.value));
 }
 
 function isLogical(node: Node): node is Node & { type: "BinaryExpression" } {
@@ -129,8 +124,8 @@ function requireConditions(node: Node): void {
   }
 }
 
-/** Text that is no number would silently compare as false with a number, so it is read as a time, or refused. */
-function operand(node: Node, other: Node, timeOf: TimeParser): Term {
+/** Refuses a side of a comparison that would silently compare as false. */
+function checkOperand(node: Node, other: Node, timeOf: TimeParser): void {
   const name = other.type === "Identifier" ? other.name : "";
   if (name === "timestamp" && node.type === "Literal" && /^\d{9,11}$/.test(String(node.value))) {
     throw new Error(`${node.raw} seems to be in seconds, but timestamp is in milliseconds`);
@@ -138,70 +133,100 @@ function operand(node: Node, other: Node, timeOf: TimeParser): Term {
   if (isComparison(node) && !isComparison(other) && !(other.type === "Literal" && typeof other.value === "boolean")) {
     throw new Error("comparisons cannot be chained; join them with &&");
   }
-  if (!isWord(node)) return compile(node, timeOf);
-  if (name === "partition" || name === "offset") throw new Error(`${name} is a number, and ${node.raw} is not`);
+  if (node.type !== "Literal" || typeof node.value !== "string") return;
+  if ((name === "partition" || name === "offset") && !isPlainNumber(node.value)) {
+    throw new Error(`${name} is a number, and ${node.raw} is not`);
+  }
   if (name === "timestamp" && Number.isNaN(timeOf(node.value))) {
     throw new Error(`${node.raw} is no time, or an ambiguous one; write ${Time.EXAMPLES.instant}`);
   }
-  return () => node.value;
 }
 
-/** Returns quoted text as a time of the kind that it is compared with. Otherwise, it stays text. */
-function asTimeFor(other: unknown, { value, raw }: { value: string; raw: string }, timeOf: TimeParser): unknown {
-  const kind = Time.of(other)?.kind;
-  if (kind === undefined) return value;
-  const time = Time.written(value, kind, timeOf);
-  if (time !== null || !(other instanceof Time)) return time ?? value;
-  throw new CommandFailure(`invalid expression: ${raw} is compared with a time; write ${Time.EXAMPLES[kind]}`);
+function nameOf(node: Node): string {
+  if (node.type !== "MemberExpression") return node.type === "Identifier" ? node.name : "raw" in node ? node.raw : "…";
+  return `${nameOf(node.object)}${node.computed ? `[${nameOf(node.property)}]` : `.${node.property.name}`}`;
+}
+
+/** Like {@link compile}, but the term gives undefined for what is missing. */
+function selection(node: Node, timeOf: TimeParser): Term {
+  if (node.type !== "MemberExpression") return compile(node, timeOf);
+  const owner = selection(node.object, timeOf);
+  const property: Term = node.computed ? compile(node.property, timeOf) : () => node.property.name;
+  return (record, watch) => {
+    const name = property(record, watch);
+    return name instanceof Doubt ? name : member(owner(record, watch), textOf(name));
+  };
 }
 
 function compile(node: Node, timeOf: TimeParser): Term {
   if (node.type === "Literal") {
-    const value = typeof node.value === "number" ? numberOf(node.raw) : node.value;
-    return () => value;
+    const { value, raw } = node;
+    if (/^0\d/.test(raw)) throw new Error(`${raw} is no number; put text in quotes`);
+    // Empty text stays as it is, which counts as false.
+    const isText = typeof value === "string" && value !== "";
+    const read = isText ? new Quoted(value, timeOf) : typeof value === "number" ? numberOf(raw) : value;
+    return () => read;
   }
   if (node.type === "Identifier") {
     const field = fields.find((name) => name === node.name);
     if (field === undefined) throw new Error(`${node.name} is none of ${fields.join(", ")}; put text in quotes`);
     if (field === "key" || field === "value") return (record) => scalarOf(record[field]);
-    if (field === "timestamp") return ({ timestamp }) => new Time("timestamp-millis", timestamp);
-    if (field !== "headers") return (record) => record[field];
-    return ({ headers }) => Object.fromEntries(headers.map(([name, value]) => [name, value && value.text]));
+    if (field === "timestamp") return ({ timestamp }) => Time.stored("timestamp-millis", `${BigInt(timestamp)}`);
+    return field === "headers" ? headersOf : (record) => record[field];
   }
   if (node.type === "MemberExpression") {
-    const owner = compile(node.object, timeOf);
-    const name = node.computed ? compile(node.property, timeOf) : () => node.property.name;
-    return (record) => member(owner(record), textOf(name(record)));
+    const select = selection(node, timeOf);
+    const name = nameOf(node);
+    return (record, watch) => {
+      const found = select(record, watch);
+      // A tombstone says nothing about the fields that values have.
+      if (found instanceof Doubt || (record.value === null && name.startsWith("value"))) return found ?? null;
+      const substitute = watch(name, found !== undefined);
+      return found === undefined ? substitute : found;
+    };
   }
   if (node.type === "UnaryExpression" && ["!", "-"].includes(node.operator)) {
     const argument = compile(node.argument, timeOf);
-    return node.operator === "!" ? (record) => !argument(record) : (record) => negated(textOf(argument(record)));
+    return (record, watch) => {
+      const value = argument(record, watch);
+      return node.operator === "!" || value instanceof Doubt ? not(truthOf(value)) : negated(textOf(value));
+    };
   }
   if (node.type === "BinaryExpression" && node.operator in operators) {
     const { operator, left, right } = node;
-    if (isComparison(node) && isNegation(left) && !isTruthValue(right)) {
+    const isStrict = isComparison(node);
+    if (isStrict && isNegation(left) && !isTruthValue(right)) {
       throw new Error(`! negates only what is next to it; write !(… ${operator} …)`);
     }
-    const [ofLeft, ofRight] = operator === "contains" || isLogical(node)
-      ? [compile(left, timeOf), compile(right, timeOf)]
-      : [operand(left, right, timeOf), operand(right, left, timeOf)];
-    const word = operator === "contains" || isLogical(node) ? undefined : [left, right].find(isWord);
-    const [own, other] = word === left ? [0, 1] : [1, 0];
-    const isOrdering = /[<>]/.test(operator);
-    return (record) => {
-      const sides: [unknown, unknown] = [ofLeft(record), ofRight(record)];
-      if (word) sides[own] = asTimeFor(sides[other], word, timeOf);
-      if (word && isOrdering && isNumber(sides[other]) && sides[own] === word.value) {
-        throw new CommandFailure(`invalid expression: ${word.raw} is compared with a number`);
-      }
-      return operators[operator](...sides);
+    if (isStrict && operator !== "contains") {
+      checkOperand(left, right, timeOf);
+      checkOperand(right, left, timeOf);
+    }
+    const ofLeft = compile(left, timeOf);
+    const ofRight = compile(right, timeOf);
+    return (record, watch) => {
+      const a = ofLeft(record, watch);
+      const b = ofRight(record, watch);
+      return isStrict && a instanceof Doubt ? a : isStrict && b instanceof Doubt ? b : operators[operator](a, b);
     };
   }
   throw new Error(`the operators are ! ${Object.keys(operators).join(" ")}`);
 }
 
-/** Throws {@link CommandFailure} if the expression makes no sense for the record. */
-export type RecordFilter = (record: DecodedRecord) => boolean;
+/** A record matches only if this returns `true`. Throws {@link CommandFailure} if the expression makes no sense for it. */
+export type RecordFilter = (record: DecodedRecord, watch?: FieldWatch) => Verdict;
+
+/** Turns a stack overflow into a doubt. */
+function guarded(filter: Term): RecordFilter {
+  return (record, watch = () => null) => {
+    try {
+      return truthOf(filter(record, watch));
+    } catch (error) {
+      if (error instanceof RangeError) return new Doubt("the data is nested too deeply");
+      throw error;
+    }
+  };
+}
 
 /** @throws {CommandFailure} for an invalid expression */
 export function expressionFilter(expression: string, timeOf: TimeParser): RecordFilter {
@@ -211,7 +236,7 @@ export function expressionFilter(expression: string, timeOf: TimeParser): Record
     const times = new Map<string, number>();
     const term = compile(root, (text) => times.get(text) ?? times.set(text, timeOf(text)).get(text)!);
     requireConditions(root);
-    return (record) => Boolean(term(record));
+    return guarded(term);
   } catch (error) {
     const { message } = error as Error;
     throw new CommandFailure(
@@ -224,10 +249,13 @@ export function expressionFilter(expression: string, timeOf: TimeParser): Record
 export function textFilter(text: string, part: "anywhere" | "key" | "value" | "header"): RecordFilter {
   const wanted = sought(text.toLowerCase());
   const has = (text: string) => text.toLowerCase().includes(wanted);
-  const isIn = (content: Content | null) =>
-    content !== null && (has(content.text) || (content.plainText !== content.text && has(content.plainText)));
-  const reads = (one: typeof part) => part === one || part === "anywhere";
-  return ({ key, value, headers }) =>
-    (reads("key") && isIn(key)) || (reads("value") && isIn(value)) ||
-    (reads("header") && headers.some(([name, value]) => has(`${name}=${value?.plainText ?? ""}`)));
+  // Data with a schema is not stored as JSON, and its text has base64.
+  const isIn = (content: Content | null): Verdict =>
+    content !== null && ((!content.decoded && has(content.text)) || contains(content, wanted, has));
+  const reads = (one: typeof part): boolean => part === one || part === "anywhere";
+  return guarded(({ key, value, headers }) => {
+    const named = reads("header") ? headers : [];
+    return named.some(([name, value]) => has(`${name}=${value?.plainText ?? ""}`)) ||
+      some([reads("value") ? value : null, reads("key") ? key : null, ...named.map(([, value]) => value)], isIn);
+  });
 }

@@ -25,6 +25,14 @@ export function integerOf(text: string): bigint | null {
   return isInteger ? BigInt(`${sign}0${digits}${"0".repeat(exponent)}`) : null;
 }
 
+/** Returns the digits of a decimal, from its units in two's complement and the count of digits after the point. */
+export function decimalText(bytes: Uint8Array, scale: number): string {
+  const units = BigInt.asIntN(8 * bytes.length, BigInt(`0x0${bytes.toHex()}`));
+  if (scale < 0 || scale > MAX_PRINTED_DIGITS) return `${units}e${-scale}`;
+  const digits = `${units}`.replace(/\d+/, (all) => all.padStart(scale + 1, "0"));
+  return scale === 0 ? digits : `${digits.slice(0, -scale)}.${digits.slice(-scale)}`;
+}
+
 /** Returns whether the nearest number of a type agrees with a text in all the digits that the text has. */
 export function isExactAs(type: "float" | "double", text: string): boolean {
   if (/^(NaN|-?Infinity)$/.test(text)) return true;

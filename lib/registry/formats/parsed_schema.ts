@@ -23,7 +23,8 @@ export const BASE64 = /^[A-Za-z\d+/]+=*$/;
 
 /**
  * For comparisons, `typed` has numbers where `portable` has strings: for decimals and Protobuf's 64-bit integers. Avro's
- * dates and times are `{"$time": [LOGICAL_TYPE, NUMBER]}` there.
+ * dates and times are `{"$time": [LOGICAL_TYPE, NUMBER]}` there, and Protobuf's `{"$time": [MESSAGE_NAME, TEXT]}`.
+ * Bytes are `{"$bytes": BASE64}`, and so are the fields that a Protobuf schema lacks, in a list with an empty name.
  */
 export type JsonForm = "portable" | "typed";
 

@@ -22,8 +22,9 @@ const recordOf = (parts) => ({
   headers: [],
   ...parts,
 });
-const matches = (expression, parts, zone = "UTC") =>
+const verdictOf = (expression, parts, zone = "UTC") =>
   expressionFilter(expression, (text) => parseInstant(text, NOON, zone))(recordOf(parts));
+const matches = (...given) => verdictOf(...given) === true;
 
 Deno.test("A filter compares Protobuf's integers as numbers, and its strings as text", async () => {
   const text = `syntax = "proto3"; message Bill { int64 paid = 1; int64 total = 2; string a = 3; string b = 4;
@@ -63,7 +64,9 @@ Deno.test("An Any of an unknown type is shown as its type and bytes, beside the 
 
 Deno.test("Text is found however JSON spells it", () => {
   const value = new Content(Buffer.from(String.raw`{"name":"M\u00fcller \"\ud83e\uddc0\" \\u0041"}`));
-  for (const text of ["müller", '"🧀"', "M\\u00fc"]) assert.ok(textFilter(text, "value")(recordOf({ value })), text);
+  for (const text of ["müller", '"🧀"', "M\\u00fc"]) {
+    assert.equal(textFilter(text, "value")(recordOf({ value })), true, text);
+  }
   assert.ok(matches('value contains "Müller"', { value }));
   assert.ok(!textFilter('" A', "value")(recordOf({ value })));
 });
@@ -130,7 +133,7 @@ Deno.test("A filter compares times by their type", async () => {
   const text =
     'syntax = "proto3"; import "google/protobuf/timestamp.proto"; message E { google.protobuf.Timestamp at = 1; }';
   const event = await withSchema("PROTOBUF", text, '{"at":"2027-01-05T11:00:00Z"}');
-  assert.ok(matches('value.at < "2027-01-05 6:01" && value.at != "never"', { value: event }, "America/New_York"));
+  assert.ok(matches('value.at < "2027-01-05 6:01"', { value: event }, "America/New_York"));
 });
 
 Deno.test("A filter reads JSON with NaN, and reports JSON that it cannot read", () => {
@@ -138,8 +141,7 @@ Deno.test("A filter reads JSON with NaN, and reports JSON that it cannot read", 
   assert.ok(matches('value.station == "NaN north" && value.low < -1e300 && !(value.wind >= 0)', { value }));
   assert.equal(value.problem, undefined);
   const cut = new Content(Buffer.from('{"station": "north", "wi'));
-  assert.ok(!matches('value.station == "north"', { value: cut }));
-  assert.match(cut.problem, /not valid JSON/);
+  assert.match(verdictOf('value.station == "north"', { value: cut }).reason, /not valid JSON/);
 });
 
 Deno.test("A filter reads JSON's escapes, and refuses others", () => {
@@ -157,4 +159,16 @@ Deno.test("A filter refuses a ! that negates only one side of a comparison", () 
     assert.throws(() => matches(expression, { value }), /write !\(/);
   }
   assert.ok(matches('!(value contains "x") && !value.paid && !value.paid == true', { value }));
+});
+
+Deno.test("A filter searches the parts of a Protobuf message that its schema does not describe", async () => {
+  const text = `syntax = "proto3"; import "google/protobuf/any.proto";
+    message Envelope { google.protobuf.Any event = 1; } message Known { string name = 1; }`;
+  const json = '{"event":{"name":"anna","@type":"type.googleapis.com/Known"}}';
+  const changed = (bytes) =>
+    Buffer.from(`${Buffer.from(bytes).toString("latin1").replace("Known", "Other")}\x12\x04bert`, "latin1");
+  const value = await withSchema("PROTOBUF", text, json, changed);
+  assert.ok(matches('value contains "anna" && value contains "bert"', { value }));
+  assert.equal(textFilter("ANNA", "anywhere")(recordOf({ value })), true);
+  assert.match(verdictOf('value.event.name == "anna"', { value }).reason, /binary data/);
 });

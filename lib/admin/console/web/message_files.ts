@@ -57,7 +57,7 @@ export async function saveMessages({ search, scope, format, signal, onProgress }
     rest = step.rest;
   }
   const notes = undecoded > 0 && search.filter !== ""
-    ? [`The file may lack matches, since ${counted(undecoded, "message")} could only be searched as bytes: ${problem}`]
+    ? [`The file may lack matches, since ${counted(undecoded, "message")} could not be decoded or compared: ${problem}`]
     : [];
   if (format === "JSON") save(`${topic}.jsonl`, lines);
   const changes = format === "CSV" ? csv.save(topic) : "";

@@ -22,17 +22,18 @@ export interface ErasureTarget extends TopicPartition {
   readonly start?: number | undefined;
 }
 
-/** The records that did not match, but might if they could be decoded. */
-interface Undecoded {
-  readonly count: number;
-  /** Where the first is, and what is wrong with it. */
-  readonly first: string;
+/** What a search may have missed. */
+interface Gaps {
+  /** How many records did not match, but might if they could be decoded and compared. */
+  readonly undecodedRecords: number;
+  /** Empty if the search is complete. */
+  readonly reasons: readonly string[];
 }
 
 export interface Matches {
   /** Ascending, by partition key. */
   readonly offsets: ReadonlyMap<string, number[]>;
-  readonly undecoded: Undecoded | null;
+  readonly gaps: Gaps;
 }
 
 /** @throws {CommandFailure | KafkaError} */
@@ -40,8 +41,8 @@ export type OffsetSearch = (leaders: Leaders, targets: readonly ErasureTarget[])
 
 export interface Erasure {
   readonly targets: readonly ErasureTarget[];
-  /** What the search that has found the offsets could not read. */
-  readonly undecoded?: Undecoded | null | undefined;
+  /** Those of the search that has found the offsets. */
+  readonly gaps?: Gaps | undefined;
 }
 
 /** Erases nothing if one partition refuses. The offsets are pinned, so a confirmation does not search again. */
@@ -53,7 +54,7 @@ export async function planErasure(
   await refuseOlderBrokers(client);
   const topicIds = await currentTopicIds(client, params.targets);
   const leaders = client.leaders();
-  const { orders, undecoded } = await ordersOf(leaders, params, search);
+  const { orders, gaps } = await ordersOf(leaders, params, search);
   const doomed = await validated(leaders, orders);
   const targets = orders.map(({ topic, partition, offsets }) => ({
     topic,
@@ -62,15 +63,12 @@ export async function planErasure(
     offsets,
   }));
   const topics = [...topicIds.keys()];
-  const unsearched = undecoded === null ? [] : [
-    `the search is incomplete: ${counted(undecoded.count, "record")} could not be decoded, and may match ` +
-    `(${undecoded.first})`,
-  ];
+  const unsearched = gaps.reasons.map((reason) => `the search is incomplete: ${reason}`);
   return {
     subject: `topic ${shortList(topics).join(", ")}`,
     loss: lossOf(orders, doomed),
     effects: unsearched.map((text) => `Note that ${text}.`),
-    pinned: { targets, undecoded },
+    pinned: { targets, gaps },
     basis: [...topicIds.values()],
     async run(progress) {
       await currentTopicIds(client, targets);
@@ -78,8 +76,8 @@ export async function planErasure(
       const { erased, failures } = await erase(client, leaders, orders, progress);
       const planned = new Map(doomed.map((one) => [partitionKey(one), one]));
       const receipt = {
-        isComplete: failures.length === 0 && undecoded === null,
-        undecodedRecords: undecoded?.count ?? 0,
+        isComplete: failures.length === 0 && unsearched.length === 0,
+        undecodedRecords: gaps.undecodedRecords,
         partitions: erased.map((one) => joined(one, planned.get(partitionKey(one))))
           .filter(({ offsets, cutFiles }) => offsets.length + cutFiles.length > 0),
         ...await findCopies(client, topics, { areBytesGone: failures.length === 0 }),
@@ -114,9 +112,9 @@ async function currentTopicIds(client: ClusterClient, targets: readonly ErasureT
 
 async function ordersOf(
   leaders: Leaders,
-  { targets, undecoded = null }: Erasure,
+  { targets, gaps = { undecodedRecords: 0, reasons: [] } }: Erasure,
   search: OffsetSearch | undefined,
-): Promise<{ orders: EraseOrder[]; undecoded: Undecoded | null }> {
+): Promise<{ orders: EraseOrder[]; gaps: Gaps }> {
   if (new Set(targets.map(partitionKey)).size < targets.length) throw new CommandFailure("a partition is named twice");
   // No search can see the records that DeleteRecords has left in the first segment, so they all go.
   const given = targets.map(({ topic, partition, offsets = [] }) => ({
@@ -129,11 +127,11 @@ async function ordersOf(
   await validated(leaders, given.map((order) => ({ ...order, offsets: [] })));
   await refuseBeyondEnd(leaders, given.filter(({ offsets }) => offsets.length > 0));
   const open = targets.filter(({ offsets }) => offsets === undefined);
-  if (open.length === 0) return { orders: given, undecoded };
+  if (open.length === 0) return { orders: given, gaps };
   if (search === undefined) throw new CommandFailure("give offsets or a filter");
   const found = await search(leaders, open);
   const orders = given.map((order) => ({ ...order, offsets: found.offsets.get(partitionKey(order)) ?? order.offsets }));
-  return { orders, undecoded: found.undecoded };
+  return { orders, gaps: found.gaps };
 }
 
 async function refuseBeyondEnd(leaders: Leaders, orders: readonly EraseOrder[]): Promise<void> {

@@ -4,7 +4,7 @@ import type { Int64 } from "../../../base/int64.ts";
 import { ByteSink } from "../../../protocol/records/byte_sink.ts";
 import { addJsonString } from "../../../protocol/records/json_string.ts";
 import { VarintReader } from "../../../protocol/records/varint.ts";
-import { shortestFloat } from "../numbers.ts";
+import { decimalText, shortestFloat } from "../numbers.ts";
 import { type JsonForm, SchemaError, workLimit } from "../parsed_schema.ts";
 import { type AvroType, nameOf } from "./types.ts";
 
@@ -184,9 +184,7 @@ function namesOf(type: AvroType & { kind: "record" | "enum" | "union" }): readon
 /** Returns a decimal as its digits, and other bytes in base64. */
 export function bytesJson(bytes: Uint8Array, type: AvroType, form?: JsonForm): string {
   const scale = scaleOf(type);
-  if (scale === null || bytes.length > MAX_DECIMAL_BYTES) return `"${bytes.toBase64()}"`;
-  const units = BigInt.asIntN(8 * bytes.length, BigInt(`0x0${bytes.toHex()}`));
-  const digits = `${units}`.replace(/\d+/, (all) => all.padStart(scale + 1, "0"));
-  const text = scale === 0 ? digits : `${digits.slice(0, -scale)}.${digits.slice(-scale)}`;
-  return form === "typed" ? text : `"${text}"`;
+  const isDecimal = scale !== null && bytes.length <= MAX_DECIMAL_BYTES;
+  const text = isDecimal ? decimalText(bytes, scale) : bytes.toBase64();
+  return form !== "typed" ? `"${text}"` : isDecimal ? text : `{"$bytes":"${text}"}`;
 }

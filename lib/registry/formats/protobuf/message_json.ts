@@ -13,7 +13,7 @@ import { reflect, type ReflectMessage } from "@bufbuild/protobuf/reflect";
 import { type Any, AnySchema, EmptySchema, isWrapperDesc } from "@bufbuild/protobuf/wkt";
 import { exactJson } from "../../../base/int64.ts";
 import { parseJson } from "../json_text.ts";
-import { shortestFloat } from "../numbers.ts";
+import { decimalText, shortestFloat } from "../numbers.ts";
 import type { JsonForm } from "../parsed_schema.ts";
 
 type JsonObject = Record<string, unknown>;
@@ -28,13 +28,15 @@ const MAX_DECIMAL_BYTES = 32;
 function decimalOf(message: Message): unknown {
   const { value, scale } = message as Message & { value?: unknown; scale?: unknown };
   if (!(value instanceof Uint8Array) || value.length > MAX_DECIMAL_BYTES || !Number.isInteger(scale)) return null;
-  return parseJson(`${BigInt.asIntN(8 * value.length, BigInt(`0x0${value.toHex()}`))}e${-Number(scale)}`);
+  return parseJson(decimalText(value, Number(scale)));
 }
 
 export function messageJson(type: DescMessage, message: Message, known: Registry, form: JsonForm): string {
   function ofMessage(own: ReflectMessage, json: unknown): unknown {
     const { desc } = own;
-    if (SPECIAL.test(desc.typeName)) return json;
+    if (SPECIAL.test(desc.typeName)) {
+      return form === "typed" && /Timestamp|Duration/.test(desc.name) ? { $time: [desc.name, json] } : json;
+    }
     if (isWrapperDesc(desc)) return ofItem(desc.fields[0], null, json);
     const object = json as JsonObject;
     if (form === "typed" && desc.typeName === "confluent.type.Decimal") return decimalOf(own.message) ?? object;
@@ -42,7 +44,12 @@ export function messageJson(type: DescMessage, message: Message, known: Registry
     for (const field of desc.fields) {
       if (Object.hasOwn(object, field.name)) object[field.name] = ofField(own, field, object[field.name]);
     }
-    return object;
+    const unknown = form === "typed" && own.getUnknown()?.map(({ data }) => ofBytes(data.toBase64()));
+    return unknown ? { ...object, "": unknown } : object;
+  }
+
+  function ofBytes(base64: unknown): unknown {
+    return form === "typed" ? { $bytes: base64 } : base64;
   }
 
   function ofField(own: ReflectMessage, field: DescField, json: unknown): unknown {
@@ -57,6 +64,7 @@ export function messageJson(type: DescMessage, message: Message, known: Registry
 
   function ofItem({ message, scalar }: DescField, item: unknown, json: unknown): unknown {
     if (message) return ofMessage(item as ReflectMessage, json);
+    if (scalar === ScalarType.BYTES) return ofBytes(json);
     if (scalar === ScalarType.FLOAT && typeof json === "number") return shortestFloat(json);
     return form === "typed" && LONGS.includes(scalar!) ? BigInt(json as string) : json;
   }
@@ -64,9 +72,9 @@ export function messageJson(type: DescMessage, message: Message, known: Registry
   function ofAny({ typeUrl, value }: Any, json: JsonObject): unknown {
     if (typeUrl === "") return json;
     const desc = known.getMessage(typeUrl.split("/").at(-1)!);
-    if (desc === undefined) return { "@type": typeUrl, value: value.toBase64() };
+    if (desc === undefined) return { "@type": typeUrl, value: ofBytes(value.toBase64()) };
     const inner = reflect(desc, fromBinary(desc, value));
-    const isWrapped = isWrapperDesc(desc) || desc.typeName === AnySchema.typeName;
+    const isWrapped = isWrapperDesc(desc) || SPECIAL.test(desc.typeName) || desc.typeName === AnySchema.typeName;
     return isWrapped ? { ...json, value: ofMessage(inner, json.value) } : ofMessage(inner, json);
   }
 

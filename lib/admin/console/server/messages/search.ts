@@ -152,7 +152,7 @@ export async function searchStep(source: Source, search: Search): Promise<Search
   const { topic, from, limit, isDownload } = search;
   const { clock } = source.leaders;
   const { nowMs = clock.wallMs() } = search;
-  const isMatch = filterOf(search, nowMs);
+  const filter = filterOf(search, nowMs);
   const isBackward = !isDownload && (from === "newest" || from === "live");
   const begun = search.rest ? null : await scopeOf(source, search);
   const scans = (search.rest ?? begun!.scope).map((range): Scan => ({ ...range, pending: [] }));
@@ -171,18 +171,19 @@ export async function searchStep(source: Source, search: Search): Promise<Search
       for (const record of forOneTurn(await reader.poll(), clock)) {
         const decoded = await decodeRecord(record, source.decoder);
         if (isDownload) refuseOutage(decoded);
-        const isFound = isMatch(decoded);
+        const verdict = filter(decoded);
+        const isFound = verdict === true;
         const recordBytes = sizeOf(record);
         bytes += recordBytes;
         if (isFound) wholeBytes -= recordBytes;
         const isWhole = isDownload && wholeBytes > 0 && record.headers.length <= MAX_HEADERS;
-        const { timestamp, key, value } = decoded;
         const match = !isFound
           ? null
           : isWhole
           ? await downloaded(source, record, decoded)
           : messageOf(decoded, "listed");
-        windows.get(record.partition)!.push({ timestamp, match, problem: value?.problem ?? key?.problem });
+        const problem = typeof verdict === "boolean" ? undefined : verdict.reason;
+        windows.get(record.partition)!.push({ timestamp: decoded.timestamp, match, problem });
       }
     }
     for (const scan of open) {

@@ -52,7 +52,7 @@ const erasure = {
   // An empty filter would match every record.
   search: z.object({ ...search, filter: search.filter.min(1) })
     .pick({ filter: true, filterIn: true, timeZone: true, nowMs: true }).optional(),
-  undecoded: z.object({ count: offset, first: text }).nullable().optional(),
+  gaps: z.object({ undecodedRecords: offset, reasons: list(text) }).optional(),
 };
 const EXTERNAL_REGISTRY_MS = 3000;
 
@@ -93,7 +93,7 @@ export const messages = {
       client,
       params,
       search && searchFor({
-        isMatch: filterOf(search, search.nowMs ?? systemClock.wallMs()),
+        filter: filterOf(search, search.nowMs ?? systemClock.wallMs()),
         decoder: sourceOf(client, consoleUser).decoder,
       }),
     )),

@@ -159,7 +159,7 @@ function Omissions(
         </p>
       )}
       {isFiltered && undecoded > 0 && (
-        <p class="warn">{counted(undecoded, "message")} could only be searched as bytes: {problem}</p>
+        <p class="warn">{counted(undecoded, "message")} could not be decoded or compared: {problem}</p>
       )}
     </>
   );
