@@ -5,7 +5,7 @@ import { systemClock, systemRandom } from "../../../../base/clock.ts";
 import { CommandFailure } from "../../../../base/command_errors.ts";
 import type { ClusterClient } from "../../../../network/client/cluster_client.ts";
 import { RecordWriter } from "../../../../network/client/record_writer.ts";
-import { planErasure } from "../../../operations/changes/erasure.ts";
+import { planErasure } from "../../../operations/changes/erase_records.ts";
 import { existingTopics } from "../../../operations/partitions.ts";
 import { schemaMarker } from "../../../records/line_schemas.ts";
 import { searchFor } from "../../../records/matching_offsets.ts";
@@ -52,7 +52,7 @@ const erasure = {
   // An empty filter would match every record.
   search: z.object({ ...search, filter: search.filter.min(1) })
     .pick({ filter: true, filterIn: true, timeZone: true, nowMs: true }).optional(),
-  undecoded: z.object({ count: offset, first: text }).nullable().optional(),
+  gaps: z.object({ undecodedRecords: offset, reasons: list(text) }).optional(),
 };
 const EXTERNAL_REGISTRY_MS = 3000;
 
@@ -93,7 +93,7 @@ export const messages = {
       client,
       params,
       search && searchFor({
-        isMatch: filterOf(search, search.nowMs ?? systemClock.wallMs()),
+        filter: filterOf(search, search.nowMs ?? systemClock.wallMs()),
         decoder: sourceOf(client, consoleUser).decoder,
       }),
     )),
