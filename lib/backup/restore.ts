@@ -105,7 +105,7 @@ export async function restoreCluster(options: RestoreOptions): Promise<RestoreRe
   const [pinProblem = null] = await renewPins(options, pins);
 
   const clusterFolder = clusterFolderOf(dataFolder);
-  await source.writeClusterFiles(dataFolder);
+  await source.writeClusterFiles(dataFolder, { withCa: !isDrill });
   const { detachment, problem: generationProblem } = await beginGeneration(options, url);
   if (lacks.gaps.length > 0) await moveOffsetsBack(options, (topic, index) => source.endOfOlder(topic, index));
   await mapLimited(topics, PARTITIONS_AT_ONCE, (topic) => makeTopicFolder(disk, dataFolder, topic));

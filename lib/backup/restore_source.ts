@@ -6,7 +6,7 @@ import type { TopicDefinition } from "../cluster/topics/deleted_topics.ts";
 import { partitionKey } from "../partition_state.ts";
 import { type DetachOptions, EMPTY_IMAGE, isInTransaction, linkingFrom, writeLog } from "../storage/image/log_image.ts";
 import type { Disk } from "../volume/disk/disk.ts";
-import { CLUSTER_FOLDER, clusterFolderOf, TAILS_FOLDER } from "../volume/layout.ts";
+import { CA_FILES, CLUSTER_FOLDER, clusterFolderOf, TAILS_FOLDER } from "../volume/layout.ts";
 import type { RecoveryPoint } from "./assessment.ts";
 import { logKey } from "./increments/increment.ts";
 import type { Replayed } from "./increments/replay.ts";
@@ -42,18 +42,22 @@ export class RestoreSource {
     return !gaps.some(isHole) && lostJournals.length === 0;
   }
 
-  /** Creates `root/__cluster`, and replays the incremental backups; durable once `root` is synced. */
-  async writeClusterFiles(root: string): Promise<void> {
+  /**
+   * Creates `root/__cluster`, and replays the incremental backups; durable once `root` is synced.
+   * @param withCa only for a cluster that takes the original's place. Any other makes a CA of its own
+   */
+  async writeClusterFiles(root: string, { withCa = false } = {}): Promise<void> {
     const { disk, stores } = this.options;
     const { backup, lineage, topics, increment: last, lacks } = this.point;
     const skipped = lacks.lostJournals.map((path) => path.slice(CLUSTER_FOLDER.length));
+    const withheld = withCa ? [] : CA_FILES;
     await disk.makeFolder(clusterFolderOf(root));
-    await stores.downloadClusterFiles(backup, clusterFolderOf(root), skipped);
+    await stores.downloadClusterFiles(backup, clusterFolderOf(root), [...skipped, ...withheld]);
     await stores.downloadErasures(backup.url, root);
     if (incrementCountOf(this.point) === 0) return;
     const tailsFolder = this.#tailsFolder = `${root}/${TAILS_FOLDER}`;
     await disk.makeFolder(tailsFolder);
-    this.#tails = await stores.replay(backup, lineage, { last, topics, root, tailsFolder });
+    this.#tails = await stores.replay(backup, lineage, { last, topics, root, tailsFolder, withheld });
   }
 
   /** Removes the temporary segments that {@link writeClusterFiles} replayed. Call once all partitions are written. */

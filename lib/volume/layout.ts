@@ -108,6 +108,9 @@ const CLUSTER_ENTRIES = {
   "voters": { backup: "none" },
 } as const satisfies Record<string, BackupRule>;
 
+/** The CA of `--secure`, below the cluster folder. With its key, anybody can pose as the cluster's broker or client. */
+export const CA_FILES: readonly string[] = ["/secure/ca.pem", "/secure/ca.crt"];
+
 /** The name of a file or folder in the cluster folder. */
 export type ClusterEntry = keyof typeof CLUSTER_ENTRIES;
 

@@ -80,12 +80,26 @@ function startAdvice({ kaas, dataFolder, settings, isSecure, isDrill }: Restored
   ];
 }
 
+/** Returns whether the brokers were given their key, so that the CA of `--secure` did not sign it. */
+function hasOwnKey(settings: SavedSettings | null): boolean {
+  return settings?.values["ssl.keystore.location"] !== undefined || !!settings?.secrets.includes("ssl.keystore.key");
+}
+
 /** @param users those who have a stored password */
 function loginAdvice({ kaas, dataFolder, settings, isSecure, isDrill }: Restored, users: readonly string[]): string[] {
   const listener = settings?.listeners.find(({ protocol }) => protocol.startsWith("SASL"));
   const { host = "localhost", port = 19092 } = listener ?? settings?.listeners[0] ?? {};
   const bootstrap = `--bootstrap ${shellWord(formatAddress({ host: isWildcard(host) ? "localhost" : host, port }))}`;
-  const caution = isDrill ? [`Client files and profiles name the original cluster, so always add ${bootstrap}.`] : [];
+  const ownCa = isDrill && isSecure && !hasOwnKey(settings)
+    ? ` --tls-ca ${shellWord(`${secureFolder(dataFolder)}/ca.crt`)}`
+    : "";
+  const caution = isDrill
+    ? [
+      `Client files and profiles name the original cluster${
+        ownCa && " and its CA"
+      }, so always add ${bootstrap}${ownCa}.`,
+    ]
+    : [];
   const logIn = (user: string, flags: string) => [
     ...caution,
     `Former passwords and client files work. If the password of ${user} is lost, set a new one, and authenticate ` +

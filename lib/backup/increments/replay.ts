@@ -16,7 +16,7 @@ import { ignoreLost } from "../../storage/remote/object_store.ts";
 import { folderOf } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError, ignoreGone } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
-import { clusterFolderOf } from "../../volume/layout.ts";
+import { CLUSTER_FOLDER, clusterFolderOf } from "../../volume/layout.ts";
 import { partitionPath, partitionsOf, readLog } from "../repository/layout.ts";
 import { REQUESTS_AT_ONCE } from "../repository/repository.ts";
 import { isInIncrements, writeClusterFiles } from "../snapshots/cluster_files.ts";
@@ -38,6 +38,8 @@ export interface ReplayOrder {
   readonly root: string;
   /** An existing folder for the new segments. Their names begin with the `linkPrefix` of their partition. */
   readonly tailsFolder: string;
+  /** The files that are not to be written, by their paths below `__cluster`. */
+  readonly withheld?: readonly string[];
 }
 
 /** The logs that the incremental backups have changed, by `logKey`. */
@@ -161,7 +163,8 @@ export class Replay {
   }
 
   async #writeClusterState(): Promise<void> {
-    const { disk, order: { root } } = this;
+    const { disk, order: { root, withheld = [] } } = this;
+    for (const below of withheld) this.#files.delete(CLUSTER_FOLDER + below);
     for (const path of [...this.#journals.keys(), ...this.#files.keys()]) {
       await disk.remove(`${root}/${path}`, { recursive: true }).then(
         () => disk.syncFolder(folderOf(`${root}/${path}`)),

@@ -73,7 +73,7 @@ Deno.test("After the restore Job, a cluster is still secured, and the printed lo
 });
 
 Deno.test(
-  "The commands that a drill prints lead to the drill, while the original cluster runs",
+  "A drill has a CA of its own, and the commands that it prints lead to it, while the original cluster runs",
   { ignore },
   async () => {
     using root = new OwnRoot();
@@ -85,11 +85,19 @@ Deno.test(
     await root.serve(original, async () => {
       await root.run(`kaas topics create early ${asAdmin}; kaas backup run ${asAdmin}`);
       const output = await root.run(`kaas restore file:///backup --data ${root.folder}/drill --drill`);
+      assert.equal(await root.run(`grep -rl 'PRIVATE KEY' ${root.folder}/drill || true`), "");
       await root.run(`kaas topics create late ${asAdmin}`);
       const [start, setPassword, logIn] = printedCommands(output);
       await typed("edam\\nedam\\n", setPassword);
       await root.serve(start, async () => {
         assert.deepEqual((await typed("edam\\n", logIn)).match(/^(early|late)\b/gm), ["early"]);
+        const flags = /always add (.*)\.$/m.exec(output)![1];
+        const asBefore = `${asAdmin} --username admin --login-password-file -`;
+        assert.match(await root.run(`echo edam | kaas topics list ${asBefore} ${flags}`), /^early\b/m);
+        // Neither cluster's clients take the other's broker for theirs.
+        const [bootstrap, ca] = flags.split(/ (?=--tls-ca)/);
+        await assert.rejects(root.run(`echo edam | kaas topics list ${asBefore} ${bootstrap}`), /certificate/);
+        await assert.rejects(root.run(`kaas topics list ${asAdmin} ${ca}`), /certificate/);
       });
     });
   },

@@ -10,6 +10,7 @@ import { ErrorCode } from "../../../lib/base/errors.ts";
 import { damage } from "../../quick/storage/support.ts";
 import { backupTest, eagerGc, OBJECT, onRequest } from "../../support/backup/backup_case.ts";
 import {
+  archived,
   assertRefused,
   incompleteBackup,
   pathsIn,
@@ -53,17 +54,28 @@ backupTest("A backup uploads only new data, and a restored cluster downloads onl
   assert.deepEqual(await valuesOf(earlier, "t", 19), ["t"]);
 });
 
-backupTest("restore writes the CA's key with mode 0600, and omits admin.properties", {}, async (setup) => {
-  Deno.mkdirSync(`${setup.wire.folder}/__cluster/secure`);
-  for (const name of ["ca.pem", "admin.properties"]) {
-    Deno.writeTextFileSync(`${setup.wire.folder}/__cluster/secure/${name}`, "secret");
-  }
-  await admin("backup run", setup.wire);
-  const folder = `${setup.store.path}/restored`;
-  await admin(`restore ${setup.store.url} --data ${folder} --drill`);
-  assert.equal(Deno.statSync(`${folder}/__cluster/secure/ca.pem`).mode! & 0o777, 0o600);
-  assert.deepEqual(pathsIn(folder, /admin.properties/), []);
-});
+for (const kind of ["base", "incremental"]) {
+  const settings = kind === "base" ? {} : { "backup.interval.ms": 50 };
+  backupTest(
+    `Of the CA in a ${kind} backup, a restore writes the key with mode 0600, and a drill nothing`,
+    settings,
+    async (setup) => {
+      const { wire, store } = setup;
+      if (kind === "incremental") await archived(wire);
+      Deno.mkdirSync(`${wire.folder}/__cluster/secure`);
+      for (const name of ["ca.pem", "ca.crt", "admin.properties"]) {
+        Deno.writeTextFileSync(`${wire.folder}/__cluster/secure/${name}`, "secret");
+      }
+      await (kind === "base" ? admin("backup run", wire) : archived(wire));
+      using folders = temporaryFolder();
+      await admin(`restore ${store.url} --data ${folders.path}/drill --drill`);
+      assert.deepEqual(pathsIn(`${folders.path}/drill`, /secure\//), []);
+      await admin(`restore ${store.url} --data ${folders.path}/restored --yes`);
+      assert.equal(Deno.statSync(`${folders.path}/restored/__cluster/secure/ca.pem`).mode! & 0o777, 0o600);
+      assert.deepEqual(pathsIn(folders.path, /admin.properties/), []);
+    },
+  );
+}
 
 backupTest("A restored cluster keeps backing up after the old repository has lost an object", {}, async (setup) => {
   const { wire, store, restored } = setup;
