@@ -21,6 +21,8 @@ export const DELETED_FOLDER = ".deleted";
 export const WAL_FOLDER = ".wal@kaas";
 /** Holds the snapshots. The name has a suffix because several file systems use `.snapshots` themselves. */
 export const SNAPSHOTS_FOLDER = ".snapshots@kaas";
+/** Holds the hidden folders that another cluster has left. It is not reserved, so kaas never removes it. */
+export const FORMER_FOLDER = "former@kaas";
 /** Holds the copies that an import from a running cluster has not published yet. */
 export const IMPORT_FOLDER = ".import@kaas";
 /** The checkpoint file of a topic that is being imported. While it exists, the topic's name is reserved. */

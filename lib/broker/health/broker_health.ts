@@ -47,7 +47,7 @@ export interface MonitoredNode {
   /** Set if this broker's settings stall the cluster's backups. */
   readonly backupProblem?: string | undefined;
   readonly certificates?: Pick<CertificateWatch, "problems">;
-  readonly delegations: readonly { readonly problem: string | null }[];
+  readonly volumeWatches: readonly { readonly problem: string | null }[];
 }
 
 /** What the summary says of snapshots and restores; see `BackupServices`. */
@@ -172,7 +172,7 @@ export class BrokerHealth implements HealthSource {
     for (const path of this.#node!.folders.unusable) {
       problems.push({ check: "volume", isOutage: false, text: `data folder ${path} cannot be used; is it mounted?` });
     }
-    for (const { problem } of this.#node!.delegations) {
+    for (const { problem } of this.#node!.volumeWatches) {
       if (problem !== null) problems.push({ check: "volume", isOutage: false, text: problem });
     }
     const { backupProblem } = this.#node!;

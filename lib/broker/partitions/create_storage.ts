@@ -70,7 +70,6 @@ export async function createStorage(platform: Platform, options: CreateStorageOp
   const backlogBytes = config.get("log.dir.ballast.bytes") * 3 / 4 || WAL_LIMITS.backlogBytes;
   const limits = { ...WAL_LIMITS, backlogBytes, maxSetBytes: sizes.walSetBytes };
   const wals = new WriteAheadLogs(platform, {
-    clusterId: folders.clusterId,
     guardedDisk,
     membership,
     barrier,

@@ -14,7 +14,6 @@ export interface WalOwner extends Pick<Membership, "nodeId" | "listen"> {
 }
 
 export interface WriteAheadLogsOptions {
-  readonly clusterId: string;
   readonly guardedDisk: GuardedDisk;
   readonly membership: WalOwner;
   readonly barrier: CommitBarrier;
@@ -44,7 +43,6 @@ export class WriteAheadLogs implements MembershipListener {
     const wal = new WriteAheadLog({
       ...this.platform,
       dataFolder,
-      clusterId: this.options.clusterId,
       nodeId,
       brokerEpoch: record.epoch,
       handles,

@@ -11,6 +11,7 @@ import { clusterIdOf } from "../membership/cluster_id.ts";
 import { brokersFolder } from "../membership/membership.ts";
 import { DataFolders } from "../topics/data_folders.ts";
 import { raiseFormat } from "./format_upgrade.ts";
+import { setFormerClusterAside } from "./former_cluster.ts";
 import { refuseKafkaFolders, requireCluster, requireSharedFolder } from "./startup_checks.ts";
 
 /** An opened volume. */
@@ -39,6 +40,7 @@ export async function openVolume(
   await requireKnownFormat(disk, dataFolder);
   await refuseKafkaFolders(options);
   await DataFolders.assertOrder(disk, paths);
+  await setFormerClusterAside(disk, dataFolder);
   await makeDurableFolder(disk, brokersFolder(dataFolder));
   await disk.syncFolder(dataFolder);
   disk.neverRecreate(clusterFolder);

@@ -6,13 +6,11 @@
 
 import { repairAdvice } from "../../base/advice.ts";
 import type { StorageLogger } from "../../storage/log/log_state.ts";
-import type { SetOrigin } from "../../storage/wal/wal_files.ts";
 import { readIfExists } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, ignoreDiskError, ignoreGone } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";
-import { clusterFolderOf, DELETED_FOLDER } from "../../volume/layout.ts";
+import { DELETED_FOLDER } from "../../volume/layout.ts";
 import { Witness } from "../../volume/state/witness.ts";
-import { readClusterId } from "../membership/cluster_id.ts";
 import { deletedFolderName } from "./deleted_topics.ts";
 import { idFile, readAssigned, tombstoneOf, type TopicIdentity } from "./topic_files.ts";
 
@@ -45,19 +43,6 @@ export async function hasVanished({ disk, dataFolder }: Volume, topic: TopicIden
   if (id ? id.topicId === topic.topicId : await exists(disk, folder)) return false;
   return !await exists(disk, `${dataFolder}/${DELETED_FOLDER}/${deletedFolderName(topic)}`) &&
     !await tombstoneOf(disk, dataFolder, topic.topicId).exists();
-}
-
-/**
- * Returns whether WAL files are all that is left of another cluster. If one of their topics is here, that cluster has
- * only lost its id, and the other topics may be put back too.
- * @throws {DiskError}
- */
-export async function isOfFormerCluster(volume: Volume, origin: SetOrigin | undefined): Promise<boolean> {
-  if (origin?.clusterId === undefined) return false;
-  const { inName, inFile } = await readClusterId(volume.disk, clusterFolderOf(volume.dataFolder));
-  if ((inName ?? inFile) === null || [inName, inFile].includes(origin.clusterId)) return false;
-  for (const topic of origin.topics) if (!await hasVanished(volume, topic)) return false;
-  return true;
 }
 
 /** Durably records that a vanished topic counts as deleted. @throws {DiskError} */

@@ -48,8 +48,6 @@ const manifestSchema = z.object({
   folderId: z.string(),
   /** The epoch of the session that wrote the WAL. */
   brokerEpoch: z.int().default(-1),
-  /** The cluster that wrote the WAL. Absent up to version 0.8.0. */
-  clusterId: z.string().optional(),
   files: z.array(fileSchema),
 });
 const emptiedSchema = z.object({ walIds: z.array(z.string()) });
@@ -102,15 +100,6 @@ export interface LoggedTail {
 /** The entries of one log in one file set. */
 export interface LeftEntries extends WalLabel, Pick<WalPointer, "walId" | "logId"> {
   readonly sequence: number;
-  readonly origin?: SetOrigin | undefined;
-}
-
-/** Where a file set comes from. */
-export interface SetOrigin {
-  /** Undefined if the manifest does not tell. */
-  readonly clusterId: string | undefined;
-  /** All topics that the set names. */
-  readonly topics: readonly { readonly name: string; readonly topicId: string }[];
 }
 
 /** Returns whether a takeover may still need the entries. Sweeps remember the answer false, so it must be final. */
@@ -129,18 +118,6 @@ export function setsOf(files: readonly WalFile[]): WalFile[][] {
   const byName = new Map(files.toReversed().map((file) => [walFileName(file), file]));
   const sets = Map.groupBy(byName.values(), ({ walId, sequence }) => `${walId}-${sequence}`);
   return [...sets.values()].sort(([a], [b]) => a.walId.localeCompare(b.walId) || a.sequence - b.sequence);
-}
-
-export function originOf(
-  manifests: readonly WalManifest[],
-  [{ walId }]: readonly WalFile[],
-  { labels }: SetContents,
-): SetOrigin {
-  const names = new Map(labels.values().flatMap((label) => label ? [[label.topicId, label.topic] as const] : []));
-  return {
-    clusterId: manifests.find(({ name }) => name === manifestNameOf(walId))?.clusterId,
-    topics: Array.from(names, ([topicId, name]) => ({ name, topicId })),
-  };
 }
 
 export function manifestNameOf(walId: string): string {

@@ -32,7 +32,6 @@ import {
   type EntriesNeeded,
   manifestFile,
   manifestNameOf,
-  originOf,
   readEmptied,
   readSet,
   readWalFolder,
@@ -86,7 +85,7 @@ export class WalFolder implements AsyncDisposable {
    * @param walId the id of this session's WAL; absent if the session only sweeps the folder of another node
    */
   static async acquire(
-    { disk, clusterId }: Platform & Pick<WalManifest, "clusterId">,
+    { disk }: Platform,
     folder: string,
     brokerEpoch: number,
     walId?: string,
@@ -101,7 +100,7 @@ export class WalFolder implements AsyncDisposable {
     const fence = await Fence.acquire(disk, folder, { role: WAL_ROLE, epoch: brokerEpoch });
     return new WalFolder(
       fence,
-      walId ? { name: manifestNameOf(walId), folderId: walId, brokerEpoch, clusterId, files: [] } : null,
+      walId ? { name: manifestNameOf(walId), folderId: walId, brokerEpoch, files: [] } : null,
     );
   }
 
@@ -199,11 +198,10 @@ export class WalFolder implements AsyncDisposable {
 
   async #isNeeded(set: readonly WalFile[], kept: KeptSet, areNeeded: EntriesNeeded) {
     const [{ walId, sequence }] = set;
-    const origin = originOf(this.#manifests, set, kept);
     let isNeeded = false;
     await mapLimited([...kept.labels], ASKED_AT_ONCE, async ([logId, label]) => {
       if (label === null || kept.unneededIds.has(logId)) return;
-      if (await areNeeded({ ...label, walId, logId, sequence, origin })) isNeeded = true;
+      if (await areNeeded({ ...label, walId, logId, sequence })) isNeeded = true;
       else kept.unneededIds.add(logId);
     });
     return isNeeded || (kept.hasUnknownLogs && await this.#isPointedTo(walId));

@@ -2,21 +2,17 @@
 
 import assert from "node:assert/strict";
 import { globSync } from "node:fs";
-import { basename, dirname } from "node:path";
 import { readAssignment } from "../../../lib/admin/operations/volume.ts";
 import { brokerName } from "../../../lib/cluster/membership/broker_record.ts";
 import {
   alterPartitionReassignmentsRequest,
   alterPartitionReassignmentsResponse,
 } from "../../../lib/protocol/messages/alter_partition_reassignments.ts";
-import { manifestFile } from "../../../lib/storage/wal/wal_files.ts";
-import { unfenced } from "../../../lib/volume/disk/json_file.ts";
-import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { clusterTest, withCluster } from "../../support/brokers/cluster_case.ts";
 import type { TestCluster } from "../../support/brokers/cluster_load.ts";
 import { KeyedLoad } from "../../support/brokers/keyed_load.ts";
 import { adminText } from "../../support/processes/admin.ts";
-import { until } from "../../support/processes/broker_process.ts";
+import { type BrokerProcess, startBroker, until } from "../../support/processes/broker_process.ts";
 import { run } from "../../support/processes/command_line.ts";
 import { succeeds } from "../../support/processes/programs.ts";
 import { canInjectFaults, InjectedFaults } from "../../support/volumes/injected_faults.ts";
@@ -230,8 +226,7 @@ clusterTest("A lost WAL is reported, and putting it back recovers its records", 
   assert.match(await repair(), /orders\/15 may lack records.*put them back/);
 
   await broker.restart();
-  const health = () =>
-    run(["admin", "health", "--bootstrap", broker.bootstrap]).then((result) => JSON.stringify(result));
+  const health = () => healthOf(broker);
   await until(async () => /write-ahead log is missing or damaged.*kaas repair/.test(await health()), "a report");
   const shows = (pattern: RegExp) => async () => pattern.test(await complaintOf("repair", "--data", dataFolder));
   await until(shows(/In orders\/15, the write-ahead log .* gives up offsets \d+ and later/), "the loss of orders/15");
@@ -275,47 +270,82 @@ function removeAll({ dataFolder }: TestCluster, pattern: string): void {
   }
 }
 
-clusterTest(
-  "The WAL of a removed cluster goes once the new cluster has a topic",
-  { brokerCount: 1 },
-  async (cluster) => {
-    const { dataFolder, brokers: [broker] } = cluster;
-    await loggedTopic(cluster, "former");
-    await broker.kill();
-    removeAll(cluster, "*");
-    await broker.restart();
-    await broker.terminate();
-    assert.ok(walHas(cluster, "former "));
-    assert.match(await adminText(`repair --data ${dataFolder}`), /Nothing needs a repair/);
-    await broker.restart();
-    await cluster.createTopic("former", PARTITIONS, {}, 0);
-    await broker.terminate();
-    assert.deepEqual(walNames(cluster), []);
-  },
-);
+async function healthOf({ bootstrap }: BrokerProcess): Promise<string> {
+  const { out, err } = await run(["admin", "health", "--bootstrap", bootstrap]);
+  return out + err;
+}
 
-for (const doubt of ["does not name its cluster", "has a topic that is still there"]) {
-  clusterTest(`The WAL of another cluster stays if it ${doubt}`, { brokerCount: 1 }, async (cluster) => {
+for (const isRunning of [false, true]) {
+  const name = `A new cluster keeps what mv has missed, and the advice returns it to a ${
+    isRunning ? "running" : "stopped"
+  } cluster`;
+  clusterTest(name, { brokerCount: 1 }, async (cluster) => {
     const { dataFolder, brokers: [broker] } = cluster;
-    const loads = [await loggedTopic(cluster, "moved"), await loggedTopic(cluster, "other")];
+    const deleted = await loggedTopic(cluster, "deleted");
+    await adminText("snapshots create kept", broker);
+    await adminText("topics delete deleted --yes", broker);
+    const orders = await loggedTopic(cluster, "orders");
     await broker.kill();
-    using aside = temporaryFolder();
-    const moved = doubt.includes("name") ? ["moved", "other"] : ["moved"];
-    for (const name of moved) assert.ok(succeeds("mv", `${dataFolder}/${name}`, aside.path));
-    for (const path of doubt.includes("name") ? globSync(`${dataFolder}/.wal@kaas/*/manifest-*`) : []) {
-      const file = manifestFile(realDisk, dirname(path), basename(path).replace(/\.json.*/, ".json"));
-      await file.write(unfenced(realDisk), { ...(await file.readOrThrow())!, clusterId: undefined });
+    // The former cluster keeps its path, which the loads know, so the rest goes to the other folder.
+    using emptied = temporaryFolder();
+    assert.ok(succeeds("sh", "-c", `mv ${dataFolder}/.[a-z]* ${emptied.path}`));
+
+    await using cleanup = new AsyncDisposableStack();
+    // Its settings would expire a deleted topic at once, and with a fixed cluster.id even the ID tells nothing.
+    const { clusterId } = JSON.parse(Deno.readTextFileSync(`${dataFolder}/__cluster/cluster.json`));
+    const settings = { "delete.topic.retention.ms": "0", ...isRunning && { "cluster.id": clusterId } };
+    const other = cleanup.adopt(await startBroker({ dataFolder: emptied.path, settings }), (one) => one.stop());
+    await adminText("topics create orders --partitions 1", other);
+    await other.terminate();
+    await other.restart();
+    assert.match(await adminText(`repair --yes --data ${emptied.path}`), /Nothing needs a repair/);
+    const report = await healthOf(other);
+    assert.match(report, /a former cluster has left records/);
+    assert.doesNotMatch(await adminText("snapshots list", other), /kept/);
+
+    if (isRunning) {
+      await broker.restart();
+      await until(async () => /write-ahead log is missing/.test(await healthOf(broker)), "a report of the loss");
     }
-    removeAll(cluster, "__cluster/{id,cluster.json*}");
-    await broker.restart();
-    await cluster.createTopic("new", 1, {}, 0);
-    await broker.terminate();
-    assert.ok(walHas(cluster, "moved "));
-    for (const name of moved) assert.ok(succeeds("mv", `${aside.path}/${name}`, dataFolder));
-    await broker.restart();
-    for (const load of loads) await load.verify();
+    for (const [, command] of report.matchAll(/run "(.*?)"/g)) {
+      assert.ok(succeeds("sh", "-c", command.replace(/NEW$/, dataFolder)), command);
+    }
+    if (!isRunning) await broker.restart();
+    await orders.progress();
+    await orders.verify();
+    await adminText("topics undelete deleted", broker);
+    await deleted.verify();
+    assert.match(await adminText("snapshots list", broker), /kept/);
+    await until(async () => /The cluster is healthy/.test(await healthOf(other)), "the report to end");
   });
 }
+
+clusterTest("Nothing is set aside after a clean stop and rm -r", { brokerCount: 1 }, async (cluster) => {
+  await loggedTopic(cluster, "former");
+  await cluster.brokers[0].terminate();
+  removeAll(cluster, "*");
+  await cluster.brokers[0].restart();
+  assert.deepEqual(globSync("former*", { cwd: cluster.dataFolder }), []);
+});
+
+clusterTest("A cluster that has lost its ID keeps its WAL, and reports a missing topic", {
+  brokerCount: 1,
+}, async (cluster) => {
+  const { dataFolder, brokers: [broker] } = cluster;
+  const loads = [await loggedTopic(cluster, "moved"), await loggedTopic(cluster, "other")];
+  await broker.kill();
+  using aside = temporaryFolder();
+  assert.ok(succeeds("mv", `${dataFolder}/moved`, aside.path));
+  removeAll(cluster, "__cluster/{id,cluster.json*,assignment*}");
+  await broker.restart();
+  await cluster.createTopic("new", 1, {}, 0);
+  await until(async () => /1 topic vanished/.test(await healthOf(broker)), "a report");
+  await broker.terminate();
+  assert.ok(walHas(cluster, "moved "));
+  assert.ok(succeeds("mv", `${aside.path}/moved`, dataFolder));
+  await broker.restart();
+  for (const load of loads) await load.verify();
+});
 
 clusterTest(
   "topics undelete fails for a topic with lost WAL records until kaas repair accepts the loss",

@@ -3,13 +3,12 @@
 import { directoryBelow } from "../../../cluster/topics/data_folders.ts";
 import type { TopicIdentity } from "../../../cluster/topics/topic_files.ts";
 import type { FolderTopicStore } from "../../../cluster/topics/topic_store.ts";
-import { expectedTopics, isOfFormerCluster } from "../../../cluster/topics/vanished_topics.ts";
 import type { BrokerConfig } from "../../../config/broker_config.ts";
 import { isCompacted } from "../../../config/topic_config.ts";
 import { neededWals, partitionStateOf, pendingWalPointers } from "../../../partition_state.ts";
 import type { FolderResources } from "../../../storage/log/resources.ts";
 import { withUnservedLog } from "../../../storage/unserved_log.ts";
-import type { EntriesNeeded, LeftEntries, SetOrigin } from "../../../storage/wal/wal_files.ts";
+import type { EntriesNeeded, LeftEntries } from "../../../storage/wal/wal_files.ts";
 import { ignoreDiskError, ignoreGone, ignoreNotFound } from "../../../volume/disk/disk.ts";
 import { DELETED_FOLDER } from "../../../volume/layout.ts";
 import type { Platform } from "../../../volume/platform.ts";
@@ -36,22 +35,19 @@ export function walNeeds(options: WalNeedsOptions, walDataFolder: string, isOutO
   const { disk, dataFolder, store, partitions } = options;
   const verdicts = new Map<string, Promise<boolean>>();
   const fates = new Map<string, Promise<TopicFate>>();
-  const abandoned = new Map<SetOrigin | undefined, Promise<boolean>>();
-
-  /** A cluster without topics may have been started by mistake, on a folder that was being moved. */
-  async function isAbandoned(origin: SetOrigin | undefined): Promise<boolean> {
-    return await isOfFormerCluster(options, origin) && (await expectedTopics(options)).length > 0;
-  }
 
   async function fateOf(topic: TopicIdentity): Promise<TopicFate> {
     if (await store.isPresent(topic)) return "present";
     // Without the lock, a topic that is being deleted may be in neither place.
-    return await store.locked(topic.name, async () => {
+    const fate = await store.locked(topic.name, async () => {
       if (await store.isPresent(topic)) return "present";
       await disk.refresh(`${dataFolder}/${DELETED_FOLDER}`).catch(ignoreGone);
       if (await store.deleted.isKept(store.deleted.folderOf(topic))) return "deleted";
       return await store.deletion.wasDeleted(topic) ? "purged" : "lost";
     });
+    // The WAL may be all that tells of the topic.
+    if (fate === "lost") await store.vanished.check(topic);
+    return fate;
   }
 
   async function hasPointer(
@@ -71,7 +67,7 @@ export function walNeeds(options: WalNeedsOptions, walDataFolder: string, isOutO
     const topic = { name, topicId };
     const fate = await once(fates, topicId, () => fateOf(topic));
     if (fate === "purged") return false;
-    if (fate === "lost") return !await once(abandoned, entries.origin, () => isAbandoned(entries.origin));
+    if (fate === "lost") return true;
     const home = `${fate === "deleted" ? store.deleted.folderOf(topic) : `${dataFolder}/${name}`}/${index}`;
     const directory = walDataFolder === dataFolder ? home : directoryBelow(walDataFolder, home, topicId);
     if (fate === "deleted") {

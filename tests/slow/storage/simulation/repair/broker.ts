@@ -147,7 +147,7 @@ export class RepairBroker {
       folders,
       lostFiles: storage.lostFiles,
       risks: [],
-      delegations: [],
+      volumeWatches: [],
     } as unknown as MonitoredNode);
     this.#health.serving();
   }
