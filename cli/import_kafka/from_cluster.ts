@@ -13,6 +13,7 @@ import {
 import { Source } from "../../lib/admin/import_kafka/from_cluster/source.ts";
 import { shellWord } from "../../lib/base/advice.ts";
 import { systemClock, systemRandom } from "../../lib/base/clock.ts";
+import { IMPORT_CLIENT_ID } from "../../lib/base/client.ts";
 import { CommandFailure } from "../../lib/base/command_errors.ts";
 import { counted } from "../../lib/base/counted.ts";
 import { sizeText, table } from "../../lib/base/text_table.ts";
@@ -126,7 +127,7 @@ async function sourceClient(context: CommandContext, flags: Flags) {
   const hasLogin = Object.entries(connection.settings).some(([name, value]) =>
     name === "security.protocol" ? /^SASL/i.test(value) : /^ssl\.keystore\.(location|key)$/.test(name) && Boolean(value)
   );
-  return { client: new ClusterClient({ ...connection, clientId: "kaas-import", unreachableAdvice }), hasLogin };
+  return { client: new ClusterClient({ ...connection, clientId: IMPORT_CLIENT_ID, unreachableAdvice }), hasLogin };
 }
 
 /** Before a cut-over, unpublished topics are expected. After it, they mean a refused cut-over or the wrong folder. */

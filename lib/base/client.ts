@@ -9,6 +9,9 @@ import { ANONYMOUS_PRINCIPAL, type Principal } from "./principal.ts";
 /** Stands for the process's own work, and for state that was loaded from the volume. */
 export const NO_CLIENT = "";
 
+/** The client ID of `kaas import-kafka` at its source. */
+export const IMPORT_CLIENT_ID = "kaas-import";
+
 type ReportLimit = (setting: string, client: string) => void;
 
 const acting = new AsyncLocalStorage<{ readonly client: string; readonly reportLimit?: ReportLimit }>();

@@ -33,7 +33,7 @@ export const CI_FILES: Readonly<Record<string, number>> = {
   // Crashes, failovers and faults of the volume, with real processes.
   "tests/clients/coordinator/group_chaos_test.ts": 34,
   "tests/clients/coordinator/transactions_test.ts": 130,
-  "tests/clients/storage/erase_test.ts": 21,
+  "tests/clients/storage/erase_test.ts": 45,
   "tests/clients/storage/restart_test.ts": 27,
   "tests/slow/backup/erasure_test.ts": 29,
   "tests/labs/nfs/essentials_test.ts": 176,
@@ -107,7 +107,7 @@ export const CI_FILTERS: Readonly<Record<string, string>> = {
   "tests/slow/backup/interrupted_switch_test.ts": "killed at any write",
   "tests/slow/backup/lost_objects_test.ts": "an object of each kind",
   "tests/slow/cluster/trouble/full_test.ts": "/^A full volume|releasing their ballast/",
-  "tests/slow/cluster/wal_test.ts": "/^(Undelete|Clones|A clean stop|A new leader|A lost WAL)/",
+  "tests/slow/cluster/wal_test.ts": "/^(Undelete|Clones|A clean stop|A new leader|A lost WAL|A new cluster.*stopped)/",
   "tests/slow/upgrade/fixture_test.ts": "/folder 0\\.[12789]\\.0\\.tar|crash of 0\\.2/",
 };
 

@@ -72,12 +72,18 @@ export class LogEraser {
       onPending();
       return { kind: "refused", errorCode: ErrorCode.KAFKA_STORAGE_ERROR };
     }
-    return andThen(reader.read(request), (read) =>
-      servedWithout(this.erased, read, request, (offsets) => {
-        if (this.hasPending) return;
-        for (const offset of offsets) this.#returned.add(offset);
-        onPending();
-      }));
+    const onFound = (offsets: readonly number[]) => {
+      if (this.hasPending) return;
+      for (const offset of offsets) this.#returned.add(offset);
+      onPending();
+    };
+    const serve = (read: ReadOutcome) => {
+      const served = servedWithout(this.erased, read, request, onFound);
+      if (typeof served !== "number") return served;
+      // In a promise, since a long run of erased batches would otherwise overflow the stack.
+      return Promise.resolve().then(() => this.read({ ...request, offset: served }));
+    };
+    return andThen(reader.read(request), serve);
   }
 
   /** Changes nothing. @param wanted ascending */

@@ -1,5 +1,6 @@
 // What people write first with kafka-go and Sarama: the clients' defaults, and no retries.
-// See tests/clients/libraries/first_programs_test.ts. Arguments: the program, the broker, and the topic.
+// See tests/clients/libraries/first_programs_test.ts and tests/clients/storage/erase_test.ts.
+// Arguments: the program, the broker, and the topic.
 package main
 
 import (
@@ -7,6 +8,8 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"strings"
+	"time"
 
 	"github.com/IBM/sarama"
 	"github.com/segmentio/kafka-go"
@@ -53,6 +56,13 @@ func joinLogger(format string, _ ...any) {
 	}
 }
 
+// failIfCutOff ends the program if kafka-go has taken a response for a broken connection, which it would only log.
+func failIfCutOff(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); strings.Contains(text, "unexpected EOF") {
+		log.Fatal(text)
+	}
+}
+
 func main() {
 	ctx := context.Background()
 	switch os.Args[1] {
@@ -74,5 +84,30 @@ func main() {
 		messages := must(consumer.ConsumePartition(topic, 0, sarama.OffsetOldest)).Messages()
 		fmt.Println("ready")
 		received((<-messages).Value)
+	case "kafka-go-printer":
+		for _, partition := range must(kafka.LookupPartitions(ctx, "tcp", brokers[0], topic)) {
+			config := kafka.ReaderConfig{Brokers: brokers, Topic: topic, Partition: partition.ID, MaxWait: time.Second}
+			config.ErrorLogger = kafka.LoggerFunc(failIfCutOff)
+			go func() {
+				for reader := kafka.NewReader(config); ; {
+					message := must(reader.ReadMessage(ctx))
+					fmt.Println(message.Partition, message.Offset)
+				}
+			}()
+		}
+		select {}
+	case "sarama-printer":
+		// With this version, Sarama fetches like kafka-go.
+		config := saramaConfig()
+		config.Version = sarama.V2_1_0_0
+		consumer := must(sarama.NewConsumer(brokers, config))
+		for _, partition := range must(consumer.Partitions(topic)) {
+			go func() {
+				for message := range must(consumer.ConsumePartition(topic, partition, sarama.OffsetOldest)).Messages() {
+					fmt.Println(message.Partition, message.Offset)
+				}
+			}()
+		}
+		select {}
 	}
 }
