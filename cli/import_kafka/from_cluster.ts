@@ -12,8 +12,8 @@ import {
 } from "../../lib/admin/import_kafka/from_cluster/import_cluster.ts";
 import { Source } from "../../lib/admin/import_kafka/from_cluster/source.ts";
 import { shellWord } from "../../lib/base/advice.ts";
-import { systemClock, systemRandom } from "../../lib/base/clock.ts";
 import { IMPORT_CLIENT_ID } from "../../lib/base/client.ts";
+import { systemClock, systemRandom } from "../../lib/base/clock.ts";
 import { CommandFailure } from "../../lib/base/command_errors.ts";
 import { counted } from "../../lib/base/counted.ts";
 import { sizeText, table } from "../../lib/base/text_table.ts";
