@@ -16,7 +16,7 @@ import {
 import type { DetachedImage } from "../storage/image/point_in_time.ts";
 import { ignoreLost } from "../storage/remote/object_store.ts";
 import type { Disk } from "../volume/disk/disk.ts";
-import { CLUSTER_FOLDER, clusterFolderOf, TAILS_FOLDER } from "../volume/layout.ts";
+import { CA_FILES, CLUSTER_FOLDER, clusterFolderOf, TAILS_FOLDER } from "../volume/layout.ts";
 import type { RecoveryPoint } from "./assessment.ts";
 import { logKey } from "./increments/increment.ts";
 import type { Replayed } from "./increments/replay.ts";
@@ -52,18 +52,22 @@ export class RestoreSource {
     return !gaps.some(isHole) && lostJournals.length === 0;
   }
 
-  /** Creates `root/__cluster`, and replays the incremental backups; durable once `root` is synced. */
-  async writeClusterFiles(root: string): Promise<void> {
+  /**
+   * Creates `root/__cluster`, and replays the incremental backups; durable once `root` is synced.
+   * @param withCa only for a cluster that takes the original's place. Any other makes a CA of its own
+   */
+  async writeClusterFiles(root: string, { withCa = false } = {}): Promise<void> {
     const { disk, stores } = this.options;
     const { backup, lineage, topics, increment: last, lacks } = this.point;
     const skipped = lacks.lostJournals.map((path) => path.slice(CLUSTER_FOLDER.length));
+    const withheld = withCa ? [] : CA_FILES;
     await disk.makeFolder(clusterFolderOf(root));
-    await stores.downloadClusterFiles(backup, clusterFolderOf(root), skipped);
+    await stores.downloadClusterFiles(backup, clusterFolderOf(root), [...skipped, ...withheld]);
     await stores.downloadErasures(backup.url, root);
     if (incrementCountOf(this.point) === 0) return;
     const tailsFolder = this.#tailsFolder = `${root}/${TAILS_FOLDER}`;
     await disk.makeFolder(tailsFolder);
-    this.#tails = await stores.replay(backup, lineage, { last, topics, root, tailsFolder });
+    this.#tails = await stores.replay(backup, lineage, { last, topics, root, tailsFolder, withheld });
   }
 
   /** Removes the temporary segments that {@link writeClusterFiles} replayed. Call once all partitions are written. */

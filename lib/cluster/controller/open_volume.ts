@@ -12,6 +12,7 @@ import { clusterIdOf } from "../membership/cluster_id.ts";
 import { brokersFolder } from "../membership/membership.ts";
 import { DataFolders } from "../topics/data_folders.ts";
 import { upgradeFormat } from "./format_upgrade.ts";
+import { setFormerClusterAside } from "./former_cluster.ts";
 import { refuseKafkaFolders, requireCluster, requireSharedFolder } from "./startup_checks.ts";
 
 /** An opened volume. */
@@ -41,6 +42,7 @@ export async function openVolume(
   await requireKnownFormat(disk, dataFolder);
   await refuseKafkaFolders(options);
   await DataFolders.assertOrder(disk, paths);
+  await setFormerClusterAside(disk, dataFolder);
   await makeDurableFolder(disk, brokersFolder(dataFolder));
   await disk.syncFolder(dataFolder);
   disk.neverRecreate(clusterFolder);

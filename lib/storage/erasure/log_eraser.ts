@@ -71,13 +71,19 @@ export class LogEraser {
       onPending();
       return { kind: "refused", errorCode: ErrorCode.KAFKA_STORAGE_ERROR };
     }
-    return andThen(reader.read(request), (read) =>
-      servedWithout(this.erased, read, request, (offsets) => {
-        if (this.hasPending) return;
-        // Somebody has put an old file back.
-        this.erased = { ...this.erased, pending: offsets };
-        onPending();
-      }));
+    const onFound = (offsets: readonly number[]) => {
+      if (this.hasPending) return;
+      // Somebody has put an old file back.
+      this.erased = { ...this.erased, pending: offsets };
+      onPending();
+    };
+    const serve = (read: ReadOutcome) => {
+      const served = servedWithout(this.erased, read, request, onFound);
+      if (typeof served !== "number") return served;
+      // In a promise, since a long run of erased batches would otherwise overflow the stack.
+      return Promise.resolve().then(() => this.read({ ...request, offset: served }));
+    };
+    return andThen(reader.read(request), serve);
   }
 
   /** Changes nothing. @param wanted ascending */
