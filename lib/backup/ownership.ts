@@ -112,7 +112,9 @@ export class RepositoryOwnership {
     // Machines are replaced one at a time, so one known host is enough.
     const isElsewhere = (former.paths[nodeId] ?? path) !== path ||
       (liveHosts.length > 0 && !liveHosts.some((host) => former.hosts.includes(host)));
-    if (isElsewhere || (held.state.inode ?? inode) !== inode) await this.#leave(held, inode);
+    if ((held.state.inode ?? inode) !== inode) await this.#leave(held, inode);
+    // The original of a cloned volume goes on, so its repository must not say that the cluster has moved.
+    else if (isElsewhere) await this.#leave(held, inode, { announces: false });
     const site = { hosts: hosts.toSorted(), paths: { ...held.state.site?.paths, [nodeId]: path } };
     if (held.state.inode !== inode || JSON.stringify(held.state.site) !== JSON.stringify(site)) {
       await held.save({ inode, site });
@@ -232,7 +234,7 @@ export class RepositoryOwnership {
    * Begins a new repository, and creates new pins for the objects that the stubs need. The existing pins belong to the
    * data folder that this one was copied from, so they are not released here.
    */
-  async #leave(held: FencedBackupState, inode: string | undefined): Promise<void> {
+  async #leave(held: FencedBackupState, inode: string | undefined, { announces = true } = {}): Promise<void> {
     const { logger, clusterId } = this.options;
     const { state } = held;
     // This empty write checks the fence. A deposed backup leader would otherwise mistake its successor's backup for
@@ -249,7 +251,7 @@ export class RepositoryOwnership {
       takeover: undefined,
       replacedTimeline: undefined,
       uninformedUrl: undefined,
-      leftUrl: state.url,
+      leftUrl: announces ? state.url : undefined,
       currentMs: state.currentMs,
       ancestors: [...state.ancestors, ...own],
       origin: latestBackup(state),

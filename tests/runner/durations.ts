@@ -35,6 +35,8 @@ export const CI_FILES: Readonly<Record<string, number>> = {
   "tests/clients/coordinator/transactions_test.ts": 130,
   "tests/clients/storage/erase_test.ts": 45,
   "tests/clients/storage/restart_test.ts": 27,
+  "tests/slow/backup/record_identity_test.ts": 25,
+  "tests/slow/backup/topic_life_test.ts": 25,
   "tests/slow/backup/erasure_test.ts": 29,
   "tests/labs/nfs/essentials_test.ts": 176,
   "tests/slow/backup/snapshots/failover_test.ts": 6,

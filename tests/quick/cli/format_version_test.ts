@@ -69,9 +69,9 @@ async function assertRefused(folder: string, message: RegExp): Promise<void> {
 }
 
 const unknownFormats: Record<string, (file: string) => Promise<void>> = {
-  "a later version": (file) => replaceJson(realDisk, file, { formatVersion: 5, clusterId: "a" }),
+  "a later version": (file) => replaceJson(realDisk, file, { formatVersion: 6, clusterId: "a" }),
   "a later version with other keys": (file) => replaceJson(realDisk, file, { formatVersion: "2.0" }),
-  "a later version with a wrong checksum": (file) => edit(file, ": 4", ": 5"),
+  "a later version with a wrong checksum": (file) => edit(file, ": 5", ": 6"),
   "no version": (file) => replaceJson(realDisk, file, { clusterId: "a" }),
 };
 
@@ -80,7 +80,7 @@ for (const [what, write] of Object.entries(unknownFormats)) {
     await write(file);
     await assertRefused(
       folder,
-      /^kaas .*unknown data format: .*cluster.json has .*formatVersion.*supports only 1 to 4;.*\n$/,
+      /^kaas .*unknown data format: .*cluster.json has .*formatVersion.*supports only 1 to 5;.*\n$/,
     );
   });
 }

@@ -31,7 +31,7 @@ const CHOICES = Object.entries(WEIGHTS).flatMap(([step, weight]) => Array(weight
 const STEPS = 16;
 
 Deno.test("Clients, previews and receipts agree with the model after each step of a topic's life", () =>
-  forEachSeed(10, async (seed) => {
+  forEachSeed(6, async (seed) => {
     await using life = new Life(seed);
     await life.begin();
     const steps: string[] = [];

@@ -1,11 +1,14 @@
 /** Real brokers of earlier releases, taken from this repository's history, beside this version. */
 
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
 import { FORMAT_VERSION, OLDEST_PEER_FORMAT } from "../../../lib/volume/state/format_version.ts";
+import { valuesOf } from "../../support/backup/support.ts";
 import { Cluster, longSessions } from "../../support/brokers/cluster_load.ts";
 import { KeyedLoad } from "../../support/brokers/keyed_load.ts";
-import { adminText } from "../../support/processes/admin.ts";
+import { WireBroker, WireClient } from "../../support/brokers/wire_broker.ts";
+import { RawClient } from "../../support/clients/raw_client.ts";
+import { admin, adminText } from "../../support/processes/admin.ts";
 import { type BrokerProcess, startBroker, until } from "../../support/processes/broker_process.ts";
 import { succeeds } from "../../support/processes/programs.ts";
 import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
@@ -103,5 +106,52 @@ Deno.test(
     await brokers[1].kill();
     await load.progress();
     await load.verify();
+  },
+);
+
+Deno.test(
+  "What the previous release has erased stays erased, and it can open nothing that would undo a later erasure",
+  { ignore: lacks(PREVIOUS_RELEASE) },
+  async () => {
+    await using cleanup = new AsyncDisposableStack();
+    const { path: folder, url } = cleanup.use(temporaryFolder());
+    const dataFolder = `${folder}/data`;
+    const [deno, ...kaas] = unpack(PREVIOUS_RELEASE, folder);
+    const formerly = (line: string) => spawnSync(deno, [...kaas, ...line.split(" ")], { encoding: "utf8" });
+    const settings = { "backup.url": `${url}/store`, "backup.interval.ms": "0" };
+    const timestamp = Date.now();
+    const load = async (wire: WireClient, topic: string) => {
+      await wire.createTopic(topic);
+      await wire.append(topic, { records: [..."abcd"].map((value) => ({ value })), timestamp });
+    };
+    const old = await startBroker({ dataFolder, settings, command: [deno, ...kaas, "broker"] });
+    cleanup.defer(() => old.stop());
+    const client = new WireClient(cleanup.use(await RawClient.connect(old.port)));
+    for (const topic of ["t", "reloaded"]) await load(client, topic);
+    const { id } = await admin("backup run", old);
+    for (
+      const line of [
+        "snapshots create s",
+        "topics delete t --yes",
+        "topics undelete t",
+        "erase t:0 --offset 1 --yes",
+        "erase reloaded:0 --offset 1 --yes",
+        "topics delete reloaded --purge --yes",
+      ]
+    ) assert.equal(formerly(`${line} -b ${old.bootstrap} --timeout 60`).status, 0, line);
+    await old.terminate();
+
+    await using wire = await WireBroker.start({ ...settings, "backup.interval.ms": 0, "log.dir": dataFolder });
+    assert.deepEqual(await valuesOf(wire, "t"), [..."acd"]);
+    await admin("erase t:0 --offset 2 --yes", wire);
+    assert.match(await adminText("topics restore t --snapshot s --execute", wire), /drops up to 2 records/);
+    await admin(`topics clone t u --from backup --backup ${id}`, wire);
+    for (const topic of "tu") assert.deepEqual(await valuesOf(wire, topic), [..."ad"]);
+    await load(wire, "reloaded");
+    await admin("topics clone reloaded v", wire);
+    assert.deepEqual(await valuesOf(wire, "v"), [..."abcd"]);
+    assert.match(formerly(`broker --data ${dataFolder} --listen 127.0.0.1:0`).stderr, /unknown data format/);
+    const restore = formerly(`restore ${url}/store --backup ${id} --drill --data ${folder}/drill`);
+    assert.match(restore.stderr, /does not know formatVersion 2/);
   },
 );

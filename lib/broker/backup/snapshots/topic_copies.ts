@@ -17,7 +17,7 @@ import {
 import { definitionOf, type Topics } from "../../../cluster/topics/topic_registry.ts";
 import type { FolderTopicStore } from "../../../cluster/topics/topic_store.ts";
 import type { BrokerConfig } from "../../../config/broker_config.ts";
-import { isCompacted } from "../../../config/topic_config.ts";
+import { isCompacted, overridesFromJson } from "../../../config/topic_config.ts";
 import { abortedIn, copiedEndOf, holesOf, type LogImage, offsetsOf } from "../../../storage/image/log_image.ts";
 import type { DetachedImage } from "../../../storage/image/point_in_time.ts";
 import type { FolderResources } from "../../../storage/log/resources.ts";
@@ -177,7 +177,7 @@ export class TopicCopies {
           ? await this.#exposure(original, one, logs!)
           : { servesErased: false, hasUnsearched: true };
         copies.push({ place, id, name: one.name, relation: names.has(one.name) ? "source" : "clone", ...exposure });
-      } else if (String(one.config["errors.deadletterqueue.group.enable"]) === "true") {
+      } else if (overridesFromJson(one.config).overrides.get("errors.deadletterqueue.group.enable") === true) {
         copies.push({ place, id, name: one.name, relation: "dead letters", servesErased: true, hasUnsearched: true });
       }
     };

@@ -7,7 +7,13 @@ import { replaceFiles } from "../../../../lib/volume/disk/atomic_replace.ts";
 import { failing, storageTest } from "../support.ts";
 
 storageTest("A manifest round-trips with its unknown keys", async (bench) => {
-  const manifest = { epoch: 3, highWatermark: 9, logStartOffset: 4, others: { later: { x: [1, null] } } };
+  const manifest = {
+    epoch: 3,
+    highWatermark: 9,
+    logStartOffset: 4,
+    history: [["a", 2]],
+    others: { later: { x: [1, null] } },
+  };
   await replaceFiles(bench.disk, [manifestFile(bench.folder, manifest)]);
   assert.deepEqual(await readManifest(bench.disk, bench.folder), { kind: "present", value: manifest });
 });

@@ -459,7 +459,7 @@ export class Life implements AsyncDisposable {
   }
 
   #newFolder(): string {
-    return Deno.makeTempDirSync({ dir: this.#root.path });
+    return temporaryFolder({ dir: this.#root.path }).path;
   }
 }
 
