@@ -69,7 +69,7 @@ export async function needsOf(stores: Stores, url: string, nowMs: number): Promi
  * @throws {StoreError}
  */
 export async function deleteRepository(stores: Stores, url: string): Promise<void> {
-  for (const folder of ["backups/", "increments/", "data/", "claims/", "pins/", "promotions/"]) {
+  for (const folder of ["backups/", "increments/", "data/", "claims/", "pins/", "promotions/", "erasures/"]) {
     await stores.delete(url, (await stores.names(url, folder)).map((name) => folder + name));
   }
 }

@@ -110,8 +110,8 @@ export class ErasureList {
 
   /** Returns the erasures that hold for a topic, as of the last call of {@link names}. */
   of(topic: LivingTopic): Promise<Erasure[]> {
-    const isMeant = (key: string) => key.startsWith(`${lifeOf(topic)}.`) || key === hashOf(topic.name);
-    return this.read([...this.#listed].flatMap(([key, names]) => isMeant(key) ? names : []));
+    const ofLife = [...this.#listed].flatMap(([key, names]) => key.startsWith(`${lifeOf(topic)}.`) ? names : []);
+    return this.read([...ofLife, ...this.#listed.get(hashOf(topic.name)) ?? []]);
   }
 
   /** Resolves to the names of the files. */
@@ -130,7 +130,7 @@ export class ErasureList {
     const old = recordsIn(records, { firstOffset: 0, endOffset });
     if (old.offsets.length > 0) await this.add([{ ...named, ...old }]);
     const history = historyFrom(log.history, records.offsets[0]);
-    const names = await this.add([{ ...named, ...joined([records]), lifeId: lifeOf(topic), history }]);
+    const names = await this.add([{ ...named, ...recordsIn(records, log.offsets), lifeId: lifeOf(topic), history }]);
     await this.names();
     return names;
   }

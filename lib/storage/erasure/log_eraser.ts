@@ -96,7 +96,6 @@ export class LogEraser {
       const advice = "delete the oldest records with kaas delete-records, or copy the others to a new topic";
       throw refusal(`a partition can have ${MAX_ERASED_RECORDS} erased records; ${advice}`);
     }
-    const named = new Set([...wanted, ...found.offsets]);
     // A producer sends the records of a torn tail again, so they are also at the start of the next segment.
     const mayHaveRecords = (firstOffset: number) => {
       const { endOffset } = segments.floor(segments.floor(firstOffset).endOffset);
@@ -105,7 +104,9 @@ export class LogEraser {
     const cutFiles = await exclusively(() =>
       cutFilesOf(state, (offset) => includesDeleted && offset < state.logStartOffset || mayHaveRecords(offset))
     );
-    return { added: found, offsets: [...new Set(all.offsets)].filter((offset) => named.has(offset)), cutFiles };
+    const isErased = (firstOffset: number) =>
+      offsetsIn(all.offsets, { firstOffset, endOffset: firstOffset + 1 }).length > 0;
+    return { added: found, offsets: ascending(wanted.filter(isErased).concat(found.offsets)), cutFiles };
   }
 
   /** Durably lists the records, and removes the `.cut-<number>` files. @param sources where the cluster lists them */

@@ -44,10 +44,14 @@ export interface Search {
 export async function findRecords(log: SearchedLog, search: Search): Promise<RecordList> {
   const { offsets, isWanted = () => true } = search;
   const withOlder = new Set(search.withOlder);
-  const found = { offsets: [] as number[], stamps: [] as number[], withOlder: [] as number[] };
-  const add = (record: RecordCursor) => {
-    found.offsets.push(record.offset);
-    found.stamps.push(stampOf(record));
+  const [found, older] = [0, 1].map(() => ({
+    offsets: [] as number[],
+    stamps: [] as number[],
+    withOlder: [] as number[],
+  }));
+  const add = (list: typeof found, record: RecordCursor) => {
+    list.offsets.push(record.offset);
+    list.stamps.push(stampOf(record));
   };
   const hasReplaced = withOlder.size > 0 ? await replacesValues(log) : () => false;
   /** The highest offset at which each key is to be erased. */
@@ -56,15 +60,15 @@ export async function findRecords(log: SearchedLog, search: Search): Promise<Rec
   const nextWanted = (from: number) => offsets[partitionPoint(offsets, (one) => one < from)] ?? Infinity;
   await scan(log, search, nextWanted, (record, batch) => {
     if (nextWanted(record.offset) !== record.offset || !isWanted(record)) return;
-    add(record);
+    add(found, record);
     if (record.keyLength < 0 || !withOlder.has(record.offset) || !hasReplaced(batch)) return;
     keys.set(keyOf(record), endOffset = record.offset);
     found.withOlder.push(record.offset);
   });
   await scan(log, search, (from) => from < endOffset ? from : Infinity, (record) => {
-    if (record.keyLength >= 0 && record.offset < (keys.get(keyOf(record)) ?? 0)) add(record);
+    if (record.keyLength >= 0 && record.offset < (keys.get(keyOf(record)) ?? 0)) add(older, record);
   });
-  return joined([found]);
+  return joined([found, older]);
 }
 
 /** Returns whether a batch's records replace older values: not in an aborted or an open transaction. Ask in log order. */

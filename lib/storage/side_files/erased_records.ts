@@ -7,7 +7,7 @@
 
 import { Buffer } from "node:buffer";
 import * as z from "zod";
-import { contains, type OffsetRange } from "../../base/offset_range.ts";
+import type { OffsetRange } from "../../base/offset_range.ts";
 import { partitionPoint } from "../../base/partition_point.ts";
 import { ERASED_NAME } from "../../partition_state.ts";
 import { baseOffset, isControl, nextOffset, recordsCount } from "../../protocol/records/batch.ts";
@@ -82,7 +82,7 @@ export function withAdopted(erased: ErasedRecords, adopted: RecordList): ErasedR
 }
 
 export function ascending(offsets: readonly number[]): number[] {
-  return [...new Set(offsets)].sort((a, b) => a - b);
+  return offsets.toSorted((a, b) => a - b).filter((offset, at, all) => offset !== all[at - 1]);
 }
 
 /**
@@ -112,12 +112,20 @@ export function recordsIn({ offsets, stamps, withOlder = offsets }: RecordList, 
 
 /** Returns the records of all lists that lie in a range, each once. */
 export function joined(lists: readonly RecordList[], range = ALL_OFFSETS): RecordList {
-  const pairs = lists.flatMap(({ offsets, stamps }) => offsets.map((offset, at) => [offset, stamps[at]]))
-    .filter(([offset]) => contains(range, offset))
-    .sort((a, b) => a[0] - b[0] || a[1] - b[1])
-    .filter(([offset, stamp], at, all) => offset !== all[at - 1]?.[0] || stamp !== all[at - 1][1]);
-  const withOlder = offsetsIn(ascending(lists.flatMap(({ offsets, withOlder = offsets }) => withOlder)), range);
-  return { offsets: pairs.map(([offset]) => offset), stamps: pairs.map(([, stamp]) => stamp), withOlder };
+  const parts = lists.map((list) => recordsIn(list, range)).filter(({ offsets }) => offsets.length > 0);
+  if (parts.length === 1) return parts[0];
+  // No object is made for each record, since a list can have a million.
+  const all = (field: keyof RecordList) => Array<number>().concat(...parts.map((part) => part[field]!));
+  const [offsets, stamps] = [all("offsets"), all("stamps")];
+  const compare = (a: number, b: number) => offsets[a] - offsets[b] || stamps[a] - stamps[b];
+  const order = offsets.map((_, at) => at).sort(compare).filter((one, at, all) =>
+    at === 0 || compare(one, all[at - 1])
+  );
+  return {
+    offsets: order.map((at) => offsets[at]),
+    stamps: order.map((at) => stamps[at]),
+    withOlder: ascending(all("withOlder")),
+  };
 }
 
 /**

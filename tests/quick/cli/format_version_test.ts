@@ -87,7 +87,7 @@ for (const [what, write] of Object.entries(unknownFormats)) {
 
 formatTest("A damaged cluster.json that shows no other version is restored, with its version", async (folder, file) => {
   const intact = Deno.readTextFileSync(file);
-  assert.equal(JSON.parse(intact).formatVersion, 4);
+  assert.equal(JSON.parse(intact).formatVersion, 5);
   for (const damaged of ["{", "formatVersion", "clusterId"]) {
     await edit(file, damaged, "x");
     await initialize(folder);
