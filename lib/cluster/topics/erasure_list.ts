@@ -20,6 +20,7 @@ import {
 } from "../../storage/side_files/erased_records.ts";
 import { commonOffsets, historyFrom, historySchema, LOST_STRETCH } from "../../storage/side_files/log_history.ts";
 import { readManifest } from "../../storage/side_files/manifest.ts";
+import { folderOf } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, ignoreGone } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
@@ -97,6 +98,8 @@ export class ErasureList {
 
   /** Lists the files anew. */
   async names(): Promise<string[]> {
+    // A cached lookup may say that the folder does not exist yet.
+    await this.disk.refresh(folderOf(this.#folder)).catch(ignoreGone);
     const all = (await listIfExists(this.disk, this.#folder)).map(({ name }) => name.replace(/\.copy$/, ""));
     const names = [...new Set(all)].filter(isErasureName);
     this.#listed = Map.groupBy(names, (name) => name.slice(0, name.lastIndexOf("-")));

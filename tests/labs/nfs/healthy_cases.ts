@@ -128,6 +128,26 @@ export async function topicsComeBack(cluster: LabCluster): Promise<void> {
   await patiently("topics delete copy --purge --yes");
 }
 
+/** Each partition has a leader on another machine, whose cache the controller does not share. */
+export async function erasuresHold(cluster: LabCluster): Promise<void> {
+  const { brokers } = cluster;
+  const patiently = (command: string) => adminText(`${command} --timeout=${TIMEOUT_MS / 1000}`, brokers[0]);
+  const write = (value: string) => Promise.all(brokers.map((_, at) => cluster.produce("erased", at, value)));
+  await cluster.createTopic("erased", brokers.length);
+  await Promise.all(brokers.map((broker, partition) => cluster.move("erased", partition, broker)));
+  for (const value of ["kept", "secret"]) await write(value);
+  await patiently("snapshots create whole --topics erased");
+  const { id } = JSON.parse(await patiently("backup run --json"));
+  await Promise.all(brokers.map((_, at) => cluster.move("erased", at, brokers.at(at - 1)!)));
+  await write("later");
+  assert.match(await patiently('erase erased --filter value=="secret" --yes'), /whole +never served +none/);
+  const dropped = new RegExp(`drops ${brokers.length} records`);
+  assert.match(await patiently(`topics restore erased --from backup --backup ${id} --execute`), dropped);
+  await write("later");
+  assert.match(await patiently("topics restore erased --snapshot whole --execute"), dropped);
+  for (const partition of brokers.keys()) assert.deepEqual(await cluster.readAll("erased", partition), [[0, "kept"]]);
+}
+
 export async function backupsRestore(cluster: LabCluster): Promise<void> {
   const { brokers, lab: { server } } = cluster;
   const patiently = (command: string) => adminText(`${command} --timeout=${TIMEOUT_MS / 1000}`, brokers[0]);

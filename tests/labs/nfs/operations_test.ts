@@ -1,13 +1,14 @@
 /** Backups, imports, memory limits and failures of the NFS server. Each needs a lab with settings of its own. */
 
 import { survivesFullExport, survivesServerReboots } from "./failure_cases.ts";
-import { backupsRestore, fitsCgroup } from "./healthy_cases.ts";
+import { backupsRestore, erasuresHold, fitsCgroup } from "./healthy_cases.ts";
 import { importsThroughPowerCut } from "./import_case.ts";
 import { STORE, switchesSitesAndBack } from "./standby_case.ts";
 import { labTest } from "./suite.ts";
 
 labTest("Backups on NFS", {}, {
   "a standby follows a load, and a planned switch there and back loses nothing": switchesSitesAndBack,
+  "an erasure holds in restores, which count what they drop": erasuresHold,
   "a backup includes the partitions of other brokers, damage is healed, and a lost folder is restored": backupsRestore,
 }, {
   "backup.url": STORE,

@@ -39,6 +39,8 @@ export interface Plan<Params = never> {
   readonly loss: Loss | null;
   /** Each other lasting effect that the parameters do not spell out. */
   readonly effects?: readonly string[];
+  /** Effects whose figures follow the traffic, so that a confirmation holds when they change. */
+  readonly estimates?: readonly string[];
   /** The parameters with what moves replaced by its present value, such as the end of a log by an offset. */
   readonly pinned?: Params;
   /** What else must stay as it is, such as the ID of a topic. */
@@ -76,8 +78,8 @@ export function jointLoss(parts: readonly (Loss | null)[]): Loss | null {
 }
 
 /** Returns all that a person should read before the plan runs. */
-export function effectsOf({ loss, effects = [] }: Plan<unknown>): string[] {
-  return [...loss?.effects ?? [], ...effects];
+export function effectsOf({ loss, effects = [], estimates = [] }: Plan<unknown>): string[] {
+  return [...loss?.effects ?? [], ...effects, ...estimates];
 }
 
 export async function previewOf<Params>(plan: Plan<Params>, params: Params): Promise<Preview<Params>> {

@@ -87,9 +87,10 @@ export async function planUndeletion(client: ClusterClient, params: Undeletion):
       endangered.length === 0
         ? `${topic} comes back with its records, its settings and its groups' offsets.`
         : `${topic} comes back with the records that these settings keep, its other settings and its groups' offsets.`,
-      ...isTaken ? [`The present ${newName} is deleted.`, ...dropped] : [],
+      ...isTaken ? [`The present ${newName} is deleted.`] : [],
       LIFTED_RETENTION,
     ],
+    estimates: dropped,
     basis: isTaken ? present.topicId : null,
     async run(progress) {
       const result = await undeleteTopic(client, order, progress);
@@ -201,7 +202,7 @@ export async function planCopy(client: ClusterClient, params: Copy): Promise<Pla
 }
 
 function earlierTopicLines({ topic }: Copy, { earlierTopicMs }: TopicRestoreReport): string[] {
-  if (earlierTopicMs === null) return [];
+  if (!earlierTopicMs) return [];
   const flag = `--to-datetime ${new Date(earlierTopicMs).toISOString()}`;
   return [`The backup also has an earlier topic named ${topic}, which was deleted. For its records, give ${flag}.`];
 }
