@@ -135,7 +135,7 @@ export async function erasuresHold(cluster: LabCluster): Promise<void> {
   const write = (value: string) => Promise.all(brokers.map((_, at) => cluster.produce("erased", at, value)));
   await cluster.createTopic("erased", brokers.length);
   await Promise.all(brokers.map((broker, partition) => cluster.move("erased", partition, broker)));
-  for (const value of ["kept", "secret"]) await write(value);
+  for (const value of ["secret", "kept"]) await write(value);
   await patiently("snapshots create whole --topics erased");
   const { id } = JSON.parse(await patiently("backup run --json"));
   await Promise.all(brokers.map((_, at) => cluster.move("erased", at, brokers.at(at - 1)!)));
@@ -145,7 +145,7 @@ export async function erasuresHold(cluster: LabCluster): Promise<void> {
   assert.match(await patiently(`topics restore erased --from backup --backup ${id} --execute`), dropped);
   await write("later");
   assert.match(await patiently("topics restore erased --snapshot whole --execute"), dropped);
-  for (const partition of brokers.keys()) assert.deepEqual(await cluster.readAll("erased", partition), [[0, "kept"]]);
+  for (const partition of brokers.keys()) assert.deepEqual(await cluster.readAll("erased", partition), [[1, "kept"]]);
 }
 
 export async function backupsRestore(cluster: LabCluster): Promise<void> {

@@ -421,7 +421,8 @@ export class Life implements AsyncDisposable {
         const { errorCode, logStartOffset, highWatermark, records } = fetched;
         const { start, entries } = logs[partition];
         assert.deepEqual([errorCode, logStartOffset, highWatermark], [ErrorCode.NONE, start, entries.length]);
-        if (batchesOf(records).length === 0) return true;
+        // A read from the object store may take longer than the request waits.
+        if (batchesOf(records).length === 0) return offset === highWatermark;
         for (const record of committedBatches(fetched).flatMap(fetchedRecords)) {
           if (record.offset < offset) continue;
           found.push({ offset: record.offset, key: decoder.decode(record.key!), value: decoder.decode(record.value!) });
