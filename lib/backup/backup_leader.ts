@@ -32,19 +32,19 @@ import {
 import { type BackupChain, type BackupParams, type BackupSnapshots, BaseBackups } from "./base_backups.ts";
 import { findingsFile } from "./garbage_collection.ts";
 import { learnErasures } from "./learn_erasures.ts";
-import { RepositoryOwnership, type Site } from "./ownership.ts";
+import { RepositoryOwnership } from "./ownership.ts";
 import { backupFolder } from "./paths.ts";
 import type { SharedProgress } from "./repository/progress.ts";
 import { type BackupSummary, summarySchema } from "./repository/repository.ts";
+import type { SiteOptions } from "./site.ts";
 import type { Stores } from "./store_work.ts";
 import { StubAudit } from "./stub_audit.ts";
 
-export interface BackupLeaderOptions extends Platform {
+export interface BackupLeaderOptions extends Platform, SiteOptions {
   readonly config: BrokerConfig;
   readonly stores: Stores;
   readonly clusterId: string;
   readonly format: VolumeFormat;
-  site(): Site;
   /** The first is the home folder, which has `__cluster`. */
   readonly dataFolders: readonly string[];
   readonly folders: Pick<DataFolders, "isUsable">;

@@ -3,7 +3,7 @@
  * original needs. So the copy has to find out what it is, and then begins a repository of its own:
  *
  * - In a copy of the files, the mark `__cluster/backup/mark` has another inode than the state has recorded.
- * - A clone of the whole volume keeps its inodes, but runs at another *site*: under other addresses, or at another path.
+ * - A clone of the whole volume keeps its inodes, but runs under other addresses or at another path; see `site.ts`.
  * - A volume that was rolled back keeps those too. Of such volumes, the first to change the repository keeps it. The other
  *   finds a base backup, an incremental backup or a *claim* that it has not made.
  *
@@ -14,7 +14,6 @@
  * A promotion passes the repository on; see `repository/promotions.ts`. The former owner then changes nothing any more.
  */
 
-import type { BrokerConfig } from "../config/broker_config.ts";
 import { ignoreLastingFailure, StoreError } from "../storage/remote/object_store.ts";
 import { readIfExists } from "../volume/disk/atomic_replace.ts";
 import { type Fence, FencedError } from "../volume/fence.ts";
@@ -45,22 +44,12 @@ import {
   timelineSchema,
 } from "./repository/promotions.ts";
 import { backupKey, PINS_ALL } from "./repository/repository.ts";
+import { isElsewhere, presentSite, type SiteOptions } from "./site.ts";
 import type { Stores } from "./store_work.ts";
 
-interface OwnershipOptions extends Platform {
-  readonly dataFolders: readonly string[];
-  readonly config: BrokerConfig;
+interface OwnershipOptions extends Platform, SiteOptions {
   readonly stores: Stores;
   readonly clusterId: string;
-  site(): Site;
-}
-
-/** Where the backup leader runs. */
-export interface Site {
-  readonly nodeId: number;
-  /** The hosts that the running brokers advertise, and those of all that are registered. */
-  readonly liveHosts: readonly string[];
-  readonly hosts: readonly string[];
 }
 
 /** Checks that this data folder owns its repository, and starts a new one if not. Methods throw `DiskError`. */
@@ -105,17 +94,12 @@ export class RepositoryOwnership {
    * Begins a new repository if the data folder is a copy, or has moved. Otherwise makes no request to the object store.
    */
   async checkFolder(held: FencedBackupState): Promise<void> {
-    const { dataFolders: [path] } = this.options;
-    const { nodeId, hosts, liveHosts } = this.options.site();
     const inode = await inodeOfMark(held.fence);
-    const former = held.state.site ?? { hosts: liveHosts, paths: {} as Record<string, string> };
-    // Machines are replaced one at a time, so one known host is enough.
-    const isElsewhere = (former.paths[nodeId] ?? path) !== path ||
-      (liveHosts.length > 0 && !liveHosts.some((host) => former.hosts.includes(host)));
-    if ((held.state.inode ?? inode) !== inode) await this.#leave(held, inode);
+    const { site: former, inode: formerInode = inode } = held.state;
+    if (formerInode !== inode) await this.#leave(held, inode);
     // The original of a cloned volume goes on, so its repository must not say that the cluster has moved.
-    else if (isElsewhere) await this.#leave(held, inode, { announces: false });
-    const site = { hosts: hosts.toSorted(), paths: { ...held.state.site?.paths, [nodeId]: path } };
+    else if (former && await isElsewhere(this.options, former)) await this.#leave(held, inode, { announces: false });
+    const site = presentSite(this.options, held.state.site);
     if (held.state.inode !== inode || JSON.stringify(held.state.site) !== JSON.stringify(site)) {
       await held.save({ inode, site });
     }

@@ -165,17 +165,13 @@ export class Backups {
       config,
       clusterId,
       format: options.format,
-      site() {
-        const all = cluster.registered();
-        const hostsOf = (some: typeof all) => [
-          ...new Set(some.flatMap(({ record }) => record.listeners.map(({ host }) => host))),
-        ];
-        return {
+      nodeId,
+      brokers: () =>
+        cluster.registered().map(({ record: { nodeId, listeners } }) => ({
           nodeId,
-          hosts: hostsOf(all),
-          liveHosts: hostsOf(all.filter(({ record }) => cluster.isAlive(record.nodeId))),
-        };
-      },
+          isAlive: cluster.isAlive(nodeId),
+          hosts: listeners.map(({ host }) => host),
+        })),
       stores,
       snapshots: {
         store: snapshots.store,

@@ -2,11 +2,18 @@
 
 import assert from "node:assert/strict";
 import { cpSync, linkSync, renameSync, rmSync } from "node:fs";
+import { confirmedPlan, previewOf } from "../../../lib/admin/operations/changes/plan.ts";
+import { planUndeletion } from "../../../lib/admin/operations/changes/recovery.ts";
+import { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
+import { produceRequest, produceResponse } from "../../../lib/protocol/messages/produce.ts";
+import { buildBatch } from "../../../lib/protocol/records/record.ts";
 import { damage } from "../../quick/storage/support.ts";
 import { backupTest, onRequest } from "../../support/backup/backup_case.ts";
 import { archived, assertRefused, follow, pathsIn, valuesOf } from "../../support/backup/support.ts";
 import { WireBroker } from "../../support/brokers/wire_broker.ts";
 import { erase, filesWith } from "../../support/clients/erasing.ts";
+import { startCommand } from "../../support/clients/record_commands.ts";
+import { succeeds, transactionalAt } from "../../support/clients/wire_transactions.ts";
 import { admin, adminText, tryAdmin } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
@@ -118,51 +125,97 @@ backupTest(
   },
 );
 
+/** Adds a listener that no client uses. */
+const advertising = (host: string) => ({
+  listeners: ["PLAINTEXT://127.0.0.1:0", "OUTSIDE://127.0.0.1:0"],
+  "advertised.listeners": [`OUTSIDE://${host}:9092`],
+  "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,OUTSIDE:PLAINTEXT",
+});
+
 for (const way of ["its own backup.url", "the same backup.url", "no backups", "another address"]) {
-  backupTest(`A cloned volume with ${way} leaves the original's records and repository alone`, {}, async (setup) => {
-    const { wire, store, restored } = setup;
-    using other = temporaryFolder();
-    using clone = temporaryFolder();
-    await withSecret(wire);
-    await admin("backup run", wire);
-    const [repository] = Array.from(Deno.readDirSync(store.path), ({ name }) => `${store.url}/${name}`);
-    const objects = () => pathsIn(new URL(repository).pathname, /\/(backups|erasures|increments|claims|promotions)\//);
-    await wire.restart(async () => {
-      const before = objects();
-      // A block-level clone keeps the inodes.
-      const mark = "__cluster/backup/mark";
-      await copy(wire.folder, clone.path);
-      await remove([`${clone.path}/${mark}`]);
-      linkSync(`${wire.folder}/${mark}`, `${clone.path}/${mark}`);
-      const swap = () => {
-        for (
-          const [from, to] of [[wire.folder, `${clone.path}.x`], [clone.path, wire.folder], [
-            `${clone.path}.x`,
-            clone.path,
-          ]]
-        ) {
-          if (way === "another address") renameSync(from, to);
-        }
-      };
-      swap();
-      const staging = await WireBroker.start({
-        ...onRequest,
-        "backup.url": { "its own backup.url": other.url, "no backups": "none" }[way] ?? store.url,
-        ...way === "another address"
-          ? { "log.dir": wire.folder, listeners: ["PLAINTEXT://localhost:0"] }
-          : { "log.dir": clone.path },
+  const production = advertising("production.example.test");
+  backupTest(
+    `A cloned volume with ${way} leaves the original's records and repository alone`,
+    production,
+    async (setup) => {
+      const { wire, store, restored } = setup;
+      using other = temporaryFolder();
+      using clone = temporaryFolder();
+      await withSecret(wire);
+      await admin("backup run", wire);
+      const [repository] = Array.from(Deno.readDirSync(store.path), ({ name }) => `${store.url}/${name}`);
+      const objects = () =>
+        pathsIn(new URL(repository).pathname, /\/(backups|erasures|increments|claims|promotions)\//);
+      await wire.restart(async () => {
+        const before = objects();
+        // A block-level clone keeps the inodes.
+        const mark = "__cluster/backup/mark";
+        await copy(wire.folder, clone.path);
+        await remove([`${clone.path}/${mark}`]);
+        linkSync(`${wire.folder}/${mark}`, `${clone.path}/${mark}`);
+        // On a machine of its own, the clone has the original's path.
+        const isOtherMachine = way === "another address";
+        const swap = () => {
+          if (!isOtherMachine) return;
+          renameSync(wire.folder, `${clone.path}.x`);
+          renameSync(clone.path, wire.folder);
+          renameSync(`${clone.path}.x`, clone.path);
+        };
+        swap();
+        const staging = await WireBroker.start({
+          ...onRequest,
+          "backup.url": { "its own backup.url": other.url, "no backups": "none" }[way] ?? store.url,
+          ...isOtherMachine ? advertising("staging.example.test") : production,
+          "log.dir": isOtherMachine ? wire.folder : clone.path,
+        });
+        if (way !== "no backups") await admin("backup run", staging);
+        await erase(staging, "t", [1]);
+        await staging.stop();
+        swap();
+        assert.deepEqual(objects(), before);
       });
-      if (way !== "no backups") await admin("backup run", staging);
-      await erase(staging, "t", [1]);
-      await staging.stop();
-      swap();
-      assert.deepEqual(objects(), before);
-    });
-    await admin("backup run", wire);
-    assert.equal((await admin("backup status", wire)).url, repository);
-    assert.deepEqual([await valuesOf(wire, "t"), await valuesOf(await restored({}, repository), "t")], [ALL, ALL]);
-  });
+      await admin("backup run", wire);
+      assert.equal((await admin("backup status", wire)).url, repository);
+      assert.deepEqual([await valuesOf(wire, "t"), await valuesOf(await restored({}, repository), "t")], [ALL, ALL]);
+    },
+  );
 }
+
+backupTest("Incremental backups keep the history, and that an erasure has spared a key's value", {
+  "backup.interval.ms": 100,
+}, async ({ wire }) => {
+  await wire.createTopic("t", { "cleanup.policy": "compact" });
+  await admin("backup run", wire);
+  await wire.restart();
+  await wire.append("t", { records: [{ key: "account", value: "100" }] });
+  const producer = await transactionalAt(wire, "p");
+  const records = [{ key: "account", value: SECRET }];
+  const batch = buildBatch({ ...producer.identity, baseSequence: 0, isTransactional: true, records });
+  const input = { ...wire.produceInput("t", { 0: batch }), transactionalId: "p" };
+  await wire.client.call(produceRequest, produceResponse, 12, input);
+  await archived(wire);
+  assert.deepEqual(await erase(wire, "t", [1]), [1]);
+  await succeeds(() => producer.end(true));
+  await until(async () => (await wire.listOffset("t", -1)).offset === 3, "the marker");
+  assert.match(await adminText("topics restore t --from backup --execute", wire), /drops 0 records/);
+  await until(async () => (await wire.fetch("t", 0)).errorCode === 0, "the partition");
+  assert.equal(await startCommand(`127.0.0.1:${wire.port}`, "consume t").output(), "100\n");
+});
+
+Deno.test("A confirmed undelete replaces a topic that a producer goes on writing to", async () => {
+  await using wire = await WireBroker.start();
+  await withSecret(wire);
+  await admin("topics delete t --yes", wire);
+  await withSecret(wire);
+  const client = new ClusterClient({ bootstrap: [{ host: "127.0.0.1", port: wire.port }], timeoutMs: 60_000 });
+  using _ = { [Symbol.dispose]: () => client.close() };
+  const params = { topic: "t", newName: "t", replaces: true };
+  const preview = await previewOf(await planUndeletion(client, params), params);
+  assert.match(preview.effects.join(), /drops 3 records/);
+  await load(wire);
+  const plan = await confirmedPlan((one) => planUndeletion(client, one), preview);
+  assert.match((await plan.run(() => {})).lines.join(), /drops 6 records/);
+});
 
 backupTest("The receipt names deleted dead letters, and records that only a copy has", {}, async ({ wire }) => {
   await withSecret(wire);

@@ -191,9 +191,9 @@ Deno.test("kaas erase", async (t) => {
         ["snapshot", "by-hand", null],
         ["snapshot", "…", 2],
         ["clone", "far", null],
+        ["dead letters", "dlq.g", null],
         ["deleted topic", "t", 1],
         ["deleted topic", "middle", 1],
-        ["dead letters", "dlq.g", null],
         ["backup", "…", 8],
       ],
     );

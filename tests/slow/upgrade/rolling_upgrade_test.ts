@@ -118,6 +118,7 @@ Deno.test(
     const dataFolder = `${folder}/data`;
     const [deno, ...kaas] = unpack(PREVIOUS_RELEASE, folder);
     const formerly = (line: string) => spawnSync(deno, [...kaas, ...line.split(" ")], { encoding: "utf8" });
+    Deno.mkdirSync(`${folder}/store`);
     const settings = { "backup.url": `${url}/store`, "backup.interval.ms": "0" };
     const timestamp = Date.now();
     const load = async (wire: WireClient, topic: string) => {

@@ -93,7 +93,8 @@ export class BackupWorld {
       clusterId,
       dataFolders,
       format: { isCurrent: true },
-      site: () => ({ nodeId: 0, hosts: [], liveHosts: [] }),
+      nodeId: 0,
+      brokers: () => [],
       folders: this.storage.folders,
       snapshots: {
         store: snapshots.store,

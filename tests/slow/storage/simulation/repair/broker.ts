@@ -106,7 +106,8 @@ export class RepairBroker {
       folders,
       topicStore,
       format: { isCurrent: true },
-      site: () => ({ nodeId: 0, hosts: [], liveHosts: [] }),
+      nodeId: 0,
+      brokers: () => [],
       isBackupLeader: () => true,
       snapshots: {
         store: broker.snapshots.store,
