@@ -116,7 +116,8 @@ export function joined(lists: readonly RecordList[], range = ALL_OFFSETS): Recor
   if (parts.length === 1) return parts[0];
   // No object is made for each record, since a list can have a million.
   const all = (field: keyof RecordList) => Array<number>().concat(...parts.map((part) => part[field]!));
-  const [offsets, stamps] = [all("offsets"), all("stamps")];
+  const offsets = all("offsets");
+  const stamps = all("stamps");
   const compare = (a: number, b: number) => offsets[a] - offsets[b] || stamps[a] - stamps[b];
   const order = offsets.map((_, at) => at).sort(compare).filter((one, at, all) =>
     at === 0 || compare(one, all[at - 1])

@@ -27,7 +27,8 @@ export function commonOffsets(a: LogHistory, b: LogHistory): CommonOffsets {
   const starts = [...new Set([0, ...[...a, ...b].map(([, firstOffset]) => firstOffset)])].sort((x, y) => x - y);
   const certain: OffsetRange[] = [];
   const possible: OffsetRange[] = [];
-  let [inA, inB] = [-1, -1];
+  let inA = -1;
+  let inB = -1;
   for (const [at, firstOffset] of starts.entries()) {
     if (a[inA + 1]?.[1] === firstOffset) inA++;
     if (b[inB + 1]?.[1] === firstOffset) inB++;

@@ -234,7 +234,8 @@ backupTest("The receipt names deleted dead letters, and records that only a copy
 Deno.test("A snapshot with a hole says so, when it is made and before it is used", async () => {
   await using wire = await WireBroker.start();
   await withSecret(wire, { "segment.bytes": "100" });
-  let [path, bytes] = ["", new Uint8Array(0)];
+  let path = "";
+  let bytes = new Uint8Array(0);
   await wire.restart(() => {
     path = pathsIn(`${wire.folder}/t`, /0001\.log$/)[0];
     bytes = Deno.readFileSync(path);

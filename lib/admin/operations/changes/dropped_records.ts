@@ -38,7 +38,8 @@ export async function countDropped(
   const read = async (): Promise<Dropped | null> => {
     const reader = new RecordReader(client.leaders(), "read_committed", undefined, 0);
     const stableEnds = await offsetsAt(client.leaders(), spans, LATEST, 1);
-    let [count, bytes] = [0, 0];
+    let count = 0;
+    let bytes = 0;
     // What lies behind an open transaction cannot be read yet.
     const unstable = sizeOf(parts.flatMap(({ ranges }, at) => rangesFrom(ranges, stableEnds[at])));
     for (let round = 0; parts.some(({ ranges }) => round < ranges.length); round++) {

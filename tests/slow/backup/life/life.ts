@@ -76,7 +76,8 @@ export class Life implements AsyncDisposable {
     const partition = this.random.below(topic.logs.length);
     const { entries } = topic.logs[partition];
     const added = Array.from({ length: 1 + this.random.below(3) }, (_, at): Entry => {
-      const [number, offset] = [this.#model.newNumber(), entries.length + at];
+      const number = this.#model.newNumber();
+      const offset = entries.length + at;
       return { number, state, key: `k${offset % 3}`, value: this.random.chance(0.8) ? `at ${offset}` : `#${number}` };
     });
     const records = added.map(({ key, value }, at) => ({ key, value, timestamp: FIRST_MS + entries.length + at }));
