@@ -126,7 +126,7 @@ export class BackupLeader {
     return this.#fenced(async (held) => {
       await held.save({});
       await this.#ownership.protect(held);
-      await learnErasures(this.options, held.state).catch(ignoreDiskError);
+      await this.#learnErasures(held).catch(ignoreDiskError);
       await this.#ownership.announceMove(held).catch(ignoreDiskError);
       await this.#ownership.checkRepository(held);
       await this.storeErasures().catch(ignoreDiskError);
@@ -168,7 +168,7 @@ export class BackupLeader {
       await this.#requireMounted(held.state, params.acceptsLosses);
       await this.#ownership.checkRepository(held);
       const url = repositoryUrl(config, held.state)!;
-      await learnErasures(this.options, held.state).catch(ignoreDiskError);
+      await this.#learnErasures(held).catch(ignoreDiskError);
       await this.storeErasures();
       await this.#baseBackups.backUp(held, url, params, progress);
       const needsOthers = neededRepositories(held.state, url).length > 0;
@@ -227,6 +227,13 @@ export class BackupLeader {
     if (beginsAnew) return await makeDurableFolder(disk, folderOfUrl(url));
     const advice = `mount its volume, or start over with "kaas backup run ${ACCEPT_DATA_LOSS}"`;
     throw new StoreError("unavailable", url, `the folder is gone; ${advice}`);
+  }
+
+  async #learnErasures(held: FencedBackupState): Promise<void> {
+    const { leftUrl, learnedUrl } = held.state;
+    if (this.options.config.get("backup.url") === null) return;
+    await learnErasures(this.options, held.state);
+    if (leftUrl !== learnedUrl) await held.save({ learnedUrl: leftUrl });
   }
 
   /** Removes the snapshots that earlier backup leaders have left. */

@@ -72,6 +72,8 @@ const stateSchema = z.object({
   replacedTimeline: z.int().optional(),
   /** The cluster's former repository. Set until the new URL has been written into the heartbeat there. */
   leftUrl: z.string().optional(),
+  /** The former repository whose erasures the cluster has taken over. Later ones there are another cluster's. */
+  learnedUrl: z.string().optional(),
   /**
    * A former repository in which this site's promotion still has to be recorded. Set if the cluster moved its backups
    * elsewhere before it could confirm the promotion there.

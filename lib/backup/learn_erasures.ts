@@ -11,14 +11,15 @@ interface Learner {
 }
 
 /**
- * Durably adds those to the cluster's list. It also asks the repository that the cluster is just leaving, but no earlier
- * one, which may belong to another cluster by now.
+ * Durably adds those to the cluster's list. It asks the repository that the cluster has left only until that has once
+ * succeeded, since the original of a copied volume goes on there.
  * @throws {DiskError}
  */
 export async function learnErasures({ config, stores, dataFolders }: Learner, state: BackupState): Promise<void> {
   const own = repositoryUrl(config, state);
   if (own === null || (state.url ?? state.leftUrl) === undefined) return;
-  for (const url of new Set([own, state.url ?? own, state.leftUrl ?? own])) {
+  const left = state.leftUrl === state.learnedUrl ? undefined : state.leftUrl;
+  for (const url of new Set([own, state.url ?? own, left ?? own])) {
     await stores.downloadErasures(url, dataFolders[0]);
   }
 }

@@ -441,7 +441,7 @@ export class SnapshotUpload {
     // The stored description of the log omits the file names and the index: the partition's stored listing has them.
     const segments = image.segments.map((segment) => ({ ...segment, files: [], sparseIndex: undefined }));
     const content = Buffer.from(
-      JSON.stringify({ ...image, segments, beyondRepair: undefined, unconfirmed: undefined }),
+      JSON.stringify({ ...image, segments, beyondRepair: undefined, unconfirmed: undefined, unhealed: undefined }),
     );
     const nodes = [...files, await upload.content({ name: IMAGE_NAME }, content, shared?.files.get(IMAGE_NAME))];
     const tree = await upload.tree(String(index), nodes, shared?.tree);

@@ -3,13 +3,8 @@
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { contains, intersection, type OffsetRange, union } from "../../base/offset_range.ts";
 import { segmentFileName, type SegmentName, stemOfFile } from "../../partition_state.ts";
-import {
-  type BoundedSegment,
-  boundedSegments,
-  type LogImage,
-  type MissingSegment,
-  type SegmentImage,
-} from "../../storage/image/log_image.ts";
+import { emptySegment } from "../../storage/image/image_holes.ts";
+import { type BoundedSegment, boundedSegments, type LogImage } from "../../storage/image/log_image.ts";
 import { concatenated, lengthOf, readExtent } from "../../storage/remote/extent.ts";
 import { ignoreLost } from "../../storage/remote/object_store.ts";
 import { isStubName } from "../../storage/remote/stub.ts";
@@ -65,7 +60,6 @@ export async function downloadLog(target: Target, log: StoredLog, selection: Log
   const gaps: OffsetRange[] = [];
   const logStartOffset = gapInFront(log.image)[0]?.endOffset ?? log.image.logStartOffset;
   const isInHole = ({ baseOffset }: SegmentName) => holes.some((hole) => contains(hole, baseOffset));
-  // A segment that was missing on the volume is given up like a damaged segment without an intact batch.
   const givenUp = log.image.missing?.filter((one) => one.baseOffset >= logStartOffset && isInHole(one)) ?? [];
   const all = [...log.image.segments, ...givenUp.map(emptySegment)]
     .sort((a, b) => a.baseOffset - b.baseOffset || a.epoch - b.epoch);
@@ -110,11 +104,6 @@ export async function downloadLog(target: Target, log: StoredLog, selection: Log
         : one
     ),
   };
-}
-
-function emptySegment({ epoch, baseOffset, aborted, abortedChecksum }: MissingSegment): SegmentImage {
-  const mayHaveAborted = aborted.length > 0 || Boolean(abortedChecksum);
-  return { epoch, baseOffset, abortedChecksum, bytes: 0, isGrowing: false, isDamaged: true, mayHaveAborted, files: [] };
 }
 
 /** Resolves to the entries of a segment's transaction index; to none if the index is lost. */

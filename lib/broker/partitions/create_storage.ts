@@ -82,7 +82,7 @@ export async function createStorage(platform: Platform, options: CreateStorageOp
   const checkpoints = new CheckpointScheduler(clock, SCAN_BUDGET_BYTES / config.workers);
   const moves = new PartitionMoves(clock);
   const suspects = new Set<Partition>();
-  const erasures = new ErasureList(disk, dataFolder);
+  const erasures = new ErasureList(disk, dataFolder, async () => [...topics.all(), ...await topicStore.deleted.list()]);
   await erasures.names();
   const erasing: PartitionsOptions["erasing"] = {
     exchange: (partition, log, own) => erasures.exchange(livingTopicOf(topics, partition), partition.index, log, own),

@@ -37,10 +37,12 @@ export const erasureSchema = recordListSchema.extend({
   partition: z.int().min(0),
   lifeId: z.string().regex(/^[\w-]+$/).optional(),
   history: historySchema.optional(),
+  /** Set if `topic` is an earlier name: the lives that still had it, and so may be the originals of a clone. */
+  spared: z.array(z.string()).optional(),
 });
 export type Erasure = Readonly<z.infer<typeof erasureSchema>>;
 
-export type LivingTopic = Pick<StoredTopic, "name" | "topicId" | "lifeId">;
+export type LivingTopic = Pick<StoredTopic, "name" | "topicId" | "lifeId" | "origins">;
 
 export function lifeOf({ topicId, lifeId = topicId }: LivingTopic): string {
   return lifeId;
@@ -55,10 +57,10 @@ export function livingTopicOf(
 }
 
 /** Returns the same name for the same erasure, so that repeating one adds no file. */
-export function erasureName({ topic, lifeId, partition, offsets, stamps, withOlder, history }: Erasure): string {
-  return lifeId === undefined
-    ? `${hashOf(topic)}-${hashOf(JSON.stringify([partition, offsets, stamps]))}.json`
-    : `${lifeId}.${partition}-${hashOf(JSON.stringify([offsets, stamps, withOlder, history]))}.json`;
+export function erasureName(erasure: Erasure): string {
+  const { topic, lifeId, partition, offsets, stamps, withOlder, history, spared } = erasure;
+  if (lifeId) return `${lifeId}.${partition}-${hashOf(JSON.stringify([offsets, stamps, withOlder, history]))}.json`;
+  return `${hashOf(topic)}${spared ? ".earlier" : ""}-${hashOf(JSON.stringify([partition, offsets, stamps]))}.json`;
 }
 
 export function isErasureName(name: string): boolean {
@@ -92,7 +94,8 @@ export class ErasureList {
   /** The files as last listed, by what their names begin with. */
   #listed = new Map<string, string[]>();
 
-  constructor(private readonly disk: Disk, dataFolder: string) {
+  /** @param known lists the live and the deleted topics; only a list that records erasures needs it */
+  constructor(private readonly disk: Disk, dataFolder: string, private readonly known?: () => Promise<LivingTopic[]>) {
     this.#folder = clusterPath(dataFolder, "erasures");
   }
 
@@ -112,9 +115,12 @@ export class ErasureList {
   }
 
   /** Returns the erasures that hold for a topic, as of the last call of {@link names}. */
-  of(topic: LivingTopic): Promise<Erasure[]> {
-    const ofLife = [...this.#listed].flatMap(([key, names]) => key.startsWith(`${lifeOf(topic)}.`) ? names : []);
-    return this.read([...ofLife, ...this.#listed.get(hashOf(topic.name)) ?? []]);
+  async of(topic: LivingTopic): Promise<Erasure[]> {
+    const owners = [lifeOf(topic), hashOf(topic.name)];
+    const all = await this.read(
+      [...this.#listed].flatMap(([key, names]) => owners.includes(key.split(".")[0]) ? names : []),
+    );
+    return all.filter(({ lifeId, spared }) => lifeId || !spared?.includes(lifeOf(topic)));
   }
 
   /** Resolves to the names of the files. */
@@ -128,10 +134,17 @@ export class ErasureList {
   async record(topic: LivingTopic, partition: number, log: ErasingLog, records: RecordList): Promise<string[]> {
     if (records.offsets.length === 0) return [];
     const named = { topic: topic.name, partition };
-    // Earlier releases gave a topic that came back no `lifeId`, so only the name leads to its earlier copies.
+    // Earlier releases gave a topic that came back no `lifeId`, so only its names lead to its earlier copies.
     const endOffset = log.history.find(([id]) => id !== LOST_STRETCH)?.[1] ?? Infinity;
     const old = recordsIn(records, { firstOffset: 0, endOffset });
-    if (old.offsets.length > 0) await this.add([{ ...named, ...old }]);
+    if (old.offsets.length > 0) {
+      const known = topic.origins && await this.known?.() || [];
+      const earlier = (topic.origins ?? []).map((name) => ({
+        topic: name,
+        spared: known.filter((one) => one.name === name).map(lifeOf),
+      }));
+      await this.add([{}, ...earlier].map((name) => ({ ...named, ...old, ...name })));
+    }
     const history = historyFrom(log.history, records.offsets[0]);
     const names = await this.add([{ ...named, ...recordsIn(records, log.offsets), lifeId: lifeOf(topic), history }]);
     await this.names();

@@ -129,6 +129,8 @@ export const cloneTopicRequest = request(917, "CloneTopic", {
   groups: array(string()),
   validateOnly: bool().default(false),
   configs,
+  /** Whether the copy gives up the records that its source had lost. */
+  acceptsLosses: bool().default(false).tagged(0, 0),
 });
 export const cloneTopicResponse = response(917, "CloneTopic", {});
 

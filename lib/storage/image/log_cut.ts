@@ -104,6 +104,7 @@ export class LogCut implements Disposable {
     const suspects = state.segments.all.filter((one) => damage.has("suspect", one));
     const givenUp = damage.offsets("given-up");
     const beyondRepair = difference(damage.unavailable, suspects.map(rangeOf));
+    const unhealed = difference(damage.unavailable, beyondRepair);
     const unconfirmed = losses.filter(({ isUnconfirmed }) => isUnconfirmed).flatMap((loss) => {
       const segment = all.find(({ logPath }) => basename(logPath) === loss.segment);
       return segment ? difference([rangeOf(segment)], loss.offsets) : [];
@@ -119,6 +120,7 @@ export class LogCut implements Disposable {
       cleaner: cleaner?.value ??
         (all.some((one) => one.fingerprint?.isCompacted) ? { cleanedUpTo: 0, horizonMs: null } : null),
       beyondRepair,
+      ...unhealed.length > 0 && { unhealed },
       ...unconfirmed.length > 0 && { unconfirmed },
       ...missing.length > 0 && { missing },
       ...givenUp.length > 0 && { givenUp },

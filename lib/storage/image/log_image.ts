@@ -69,6 +69,8 @@ export interface LogImage {
   readonly beyondRepair?: readonly OffsetRange[] | undefined;
   /** Those of them that only wait for a person to confirm their file. The backup may have them. */
   readonly unconfirmed?: readonly OffsetRange[] | undefined;
+  /** The other offsets that the leader does not serve. It is about to try healing them, perhaps not for the first time. */
+  readonly unhealed?: readonly OffsetRange[] | undefined;
   readonly missing?: readonly MissingSegment[] | undefined;
   readonly givenUp?: readonly OffsetRange[] | undefined;
 }
@@ -97,9 +99,8 @@ export function holesOf(image: LogImage): OffsetRange[] {
     firstOffset,
     endOffset: image.segments.find(({ baseOffset }) => baseOffset > firstOffset)?.baseOffset ?? Infinity,
   }));
-  return union(
-    intersection(difference([...image.beyondRepair ?? [], ...missing], image.givenUp ?? []), offsetsOf(image)),
-  );
+  const lost = [...image.beyondRepair ?? [], ...image.unhealed ?? [], ...missing];
+  return union(intersection(difference(lost, image.givenUp ?? []), offsetsOf(image)));
 }
 
 /** Returns the offset after the last record that a copy takes from its source. */

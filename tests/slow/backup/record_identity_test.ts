@@ -1,6 +1,7 @@
 /** Erasures and counts in the situations that `topic_life_test.ts` has no step for, or meets only by chance. */
 
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import { cpSync, linkSync, renameSync, rmSync } from "node:fs";
 import { confirmedPlan, previewOf } from "../../../lib/admin/operations/changes/plan.ts";
 import { planUndeletion } from "../../../lib/admin/operations/changes/recovery.ts";
@@ -181,6 +182,20 @@ for (const way of ["its own backup.url", "the same backup.url", "no backups", "a
   );
 }
 
+backupTest("A copy of the volume keeps what its original erases later", {}, async ({ wire, store }) => {
+  using folder = temporaryFolder();
+  await withSecret(wire);
+  await admin("backup run", wire);
+  await wire.restart(() => copy(wire.folder, folder.path));
+  await admin("backup run", wire);
+  await using staging = await WireBroker.start({ ...onRequest, "backup.url": store.url, "log.dir": folder.path });
+  await admin("backup run", staging);
+  await erase(wire, "t", [1]);
+  await admin("backup run", staging);
+  await staging.restart();
+  assert.deepEqual(await valuesOf(staging, "t"), ALL);
+});
+
 backupTest("Incremental backups keep the history, and that an erasure has spared a key's value", {
   "backup.interval.ms": 100,
 }, async ({ wire }) => {
@@ -251,6 +266,31 @@ Deno.test("A snapshot with a hole says so, when it is made and before it is used
   }
   assert.deepEqual(await valuesOf(wire, "t"), ALL);
   assert.match(await adminText("topics clone t u --snapshot s --accept-data-loss", wire), /t\/0 lacks offset 1/);
+  assert.deepEqual(await valuesOf(wire, "u"), ["a", "b"]);
+  await admin("topics restore t --snapshot s --execute --accept-data-loss", wire);
+  await wire.restart();
+  for (const topic of "tu") assert.deepEqual(await valuesOf(wire, topic), ["a", "b"]);
+  await admin("health", wire);
+});
+
+Deno.test("A clone that accepts a damaged batch in a snapshot has the rest of its segment", async () => {
+  await using wire = await WireBroker.start();
+  await withSecret(wire, { "segment.bytes": "300" });
+  await load(wire, ["c", "d", "e"]);
+  await wire.restart(() => {
+    const [path] = pathsIn(`${wire.folder}/t`, /0000\.log$/);
+    const bytes = Buffer.from(Deno.readFileSync(path));
+    bytes[bytes.indexOf(SECRET)] ^= 1;
+    return Deno.writeFile(path, bytes);
+  });
+  await wire.fetch("t", 1);
+  await until(async () => /lost|lack/.test((await tryAdmin("health", wire)).out), "the loss");
+  await assertRefused(/t\/0 lacks offset 1,/, "snapshots create s", wire);
+  await admin("topics clone t u --snapshot s --accept-data-loss", wire);
+  await admin("topics delete t --purge --yes", wire);
+  await wire.restart();
+  assert.deepEqual(await valuesOf(wire, "u"), [..."abcde"]);
+  await admin("health", wire);
 });
 
 for (const place of ["a base backup", "incremental backups alone"]) {

@@ -128,7 +128,7 @@ Deno.test(
     const old = await startBroker({ dataFolder, settings, command: [deno, ...kaas, "broker"] });
     cleanup.defer(() => old.stop());
     const client = new WireClient(cleanup.use(await RawClient.connect(old.port)));
-    for (const topic of ["t", "reloaded"]) await load(client, topic);
+    for (const topic of ["t", "reloaded", "w", "original"]) await load(client, topic);
     const { id } = await admin("backup run", old);
     for (
       const line of [
@@ -138,6 +138,12 @@ Deno.test(
         "erase t:0 --offset 1 --yes",
         "erase reloaded:0 --offset 1 --yes",
         "topics delete reloaded --purge --yes",
+        "topics delete w --yes",
+        "topics create w",
+        "topics undelete w --as renamed",
+        "erase renamed:0 --offset 1 --yes",
+        "topics clone original sample",
+        "erase sample:0 --offset 1 --yes",
       ]
     ) assert.equal(formerly(`${line} -b ${old.bootstrap} --timeout 60`).status, 0, line);
     await old.terminate();
@@ -148,6 +154,13 @@ Deno.test(
     assert.match(await adminText("topics restore t --snapshot s --execute", wire), /drops up to 2 records/);
     await admin(`topics clone t u --from backup --backup ${id}`, wire);
     for (const topic of "tu") assert.deepEqual(await valuesOf(wire, topic), [..."ad"]);
+    assert.match(await adminText("erase renamed:0 --offset 2 --yes", wire), /snapshot +s +never served/);
+    for (const [at, source] of ["--snapshot s", `--from backup --backup ${id}`].entries()) {
+      for (const [topic, values] of [["w", "ad"], ["original", "abcd"]]) {
+        await admin(`topics clone ${topic} ${topic}${at} ${source}`, wire);
+        assert.deepEqual(await valuesOf(wire, topic + at), [...values]);
+      }
+    }
     await load(wire, "reloaded");
     await admin("topics clone reloaded v", wire);
     assert.deepEqual(await valuesOf(wire, "v"), [..."abcd"]);

@@ -152,8 +152,8 @@ export async function planCopy(client: ClusterClient, params: Copy): Promise<Pla
       const report = await restoreBackedUpTopic(client, given, progress);
       return { report, notes: earlierTopicLines(params, report), lines: (notes) => backupLines(params, report, notes) };
     }
-    const { snapshot, groups = [] } = from;
-    const report = await cloneTopic(client, { ...order, snapshot, groups, validateOnly }, progress);
+    const { snapshot, groups = [], acceptsLosses = false } = from;
+    const report = await cloneTopic(client, { ...order, snapshot, groups, validateOnly, acceptsLosses }, progress);
     const notes = holeLines(report.holes);
     if (replaces) return { report, notes, lines: (notes) => rewindLines(report, notes) };
     const warnings = absentGroups(topic, groups, report);

@@ -62,7 +62,10 @@ export function planTopicCreation(client: ClusterClient, params: TopicCreation):
       const refused = topics.filter(({ errorCode }) => !ifNotExists || errorCode !== ErrorCode.TOPIC_ALREADY_EXISTS);
       return {
         result,
-        lines: result.map(({ topic, partitions }) => `topic ${topic} created with ${counted(partitions, "partition")}`),
+        // The count is -1 for a user who may not describe the topic's settings.
+        lines: result.map(({ topic, partitions }) =>
+          `topic ${topic} created${partitions < 0 ? "" : ` with ${counted(partitions, "partition")}`}`
+        ),
         failures: failuresOf(refused, "Create"),
       };
     },

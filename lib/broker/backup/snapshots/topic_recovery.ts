@@ -36,6 +36,7 @@ import type { BrokerConfig } from "../../../config/broker_config.ts";
 import { isCompacted, overridesToJson } from "../../../config/topic_config.ts";
 import { cloneTopicRequest, undeleteTopicRequest } from "../../../protocol/messages/snapshots.ts";
 import { type ValueOf, ZERO_UUID } from "../../../protocol/schema.ts";
+import { withoutHoles } from "../../../storage/image/image_holes.ts";
 import { type DetachOptions, EMPTY_IMAGE, linkingFrom, writeLog } from "../../../storage/image/log_image.ts";
 import type { FolderResources } from "../../../storage/log/resources.ts";
 import { closedSize } from "../../../storage/unopened_log.ts";
@@ -321,15 +322,17 @@ export class TopicRecovery {
       replaces: replaced?.topic,
       progress,
       folders: partitions.map(({ folder }) => folder),
-      write(index, target, ending) {
+      async write(index, target, ending) {
         const partition = past.partitions.at(index);
-        const image = partition ? { ...partition.image, shares: shares[index] } : EMPTY_IMAGE;
+        const { prefix } = partitions[index];
+        const saved = partition ? { ...partition.image, shares: shares[index] } : EMPTY_IMAGE;
+        const image = params.acceptsLosses ? await withoutHoles(disk, target, prefix, saved) : saved;
         const detachment = {
           ...ending,
           committing: partition?.committing ?? new Set(),
           lastBatch: partition?.lastBatch,
         };
-        return writeLog(disk, target, image, { place: linkingFrom(disk, partitions[index].prefix), detachment });
+        return await writeLog(disk, target, image, { place: linkingFrom(disk, prefix), detachment });
       },
       isIntact: () => snapshotStore.has(source.id),
     };
