@@ -473,7 +473,11 @@ export class Backups {
 
   async #archiveNow(): Promise<void> {
     await this.#load();
-    if (this.#mayArchive && isContinuous(this.options.config)) await this.#archiver.archive();
+    await retryDuringFailover(this.options, async () => {
+      if (!this.#mayArchive || !isContinuous(this.options.config)) return;
+      // Trying again does not help a chain that needs a base backup.
+      await this.#archiver.archive().catch((error) => this.#archiver.isBackupUrgent || Promise.reject(error));
+    });
   }
 
   /** @param assesses whether to find out what the object store can restore at this moment */

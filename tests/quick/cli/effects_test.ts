@@ -1,6 +1,8 @@
 /** A change of settings, or a restore, says how many records it removes, whichever words led to it. */
 
 import assert from "node:assert/strict";
+import { planCopy } from "../../../lib/admin/operations/changes/recovery.ts";
+import { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
 import { Sites, textOf } from "../../support/backup/sites.ts";
 import { archived, write } from "../../support/backup/support.ts";
 import { WireBroker } from "../../support/brokers/wire_broker.ts";
@@ -125,6 +127,21 @@ Deno.test("A restore of the latest state lets the incremental backups catch up f
   await write(site, "t", "cde");
   assert.match(await adminText("topics restore t --from backup --execute", site), /This drops 0 records of t\./);
   assert.equal(await textOf(site), "abcde");
+});
+
+Deno.test("A restore does not count what the backup has received since its preview", async () => {
+  await using sites = new Sites();
+  const site = await sites.start(sites.folder(), { "backup.interval.ms": 0 });
+  await site.createTopic("t");
+  await admin("backup run", site);
+  await write(site, "t", "abc");
+  const client = new ClusterClient({ bootstrap: [{ host: "127.0.0.1", port: site.port }], timeoutMs: 60_000 });
+  using _ = { [Symbol.dispose]: () => client.close() };
+  const plan = await planCopy(client, { kind: "restore", topic: "t", newName: "t", from: { url: null, backup: null } });
+  assert.ok(plan.loss!.effects.includes("This drops 3 records of t."));
+  await admin("backup run", site);
+  assert.ok((await plan.run()).lines.includes("This drops 0 records of t."));
+  assert.equal(await textOf(site), "abc");
 });
 
 Deno.test("A restore says how many records it drops, and names only the backups that exist", async () => {

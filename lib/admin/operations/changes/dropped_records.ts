@@ -26,13 +26,7 @@ export async function countDropped(
   spans: readonly Span[],
   kept: readonly KeptRecords[],
 ): Promise<Dropped> {
-  const parts = spans.map((span) => {
-    const { offsets, isExact, aborted } = kept[span.partition] ?? NOTHING_KEPT;
-    const all = { firstOffset: span.start, endOffset: span.end };
-    const gone = difference(intersection([all], all), offsets);
-    const mayAbort = intersection(aborted.map(({ firstOffset }) => ({ firstOffset, endOffset: Infinity })), all);
-    return { span, isExact, aborted, gone, ranges: union([...gone, ...mayAbort]) };
-  });
+  const parts = spans.map((span) => ({ span, ...droppedOffsets(span, kept[span.partition]) }));
   const bound = sizeOf(parts.flatMap(({ ranges }) => ranges));
   if (bound === 0) return { count: 0, isExact: true };
   const read = async (): Promise<Dropped | null> => {
@@ -59,6 +53,19 @@ export async function countDropped(
     return { count: count + unstable, isExact: unstable === 0 && parts.every(({ isExact }) => isExact) };
   };
   return (bound <= SAMPLE.records && await read().catch(() => null)) || { count: bound, isExact: false };
+}
+
+/** Returns a bound for a topic that can no longer be read. Both lists are by partition. */
+export function atMostDropped(spans: readonly Pick<Span, "start" | "end">[], kept: readonly KeptRecords[]): Dropped {
+  return { count: sizeOf(spans.flatMap((span, at) => droppedOffsets(span, kept[at]).ranges)), isExact: false };
+}
+
+/** `gone` is what the copy lacks. `ranges` adds the offsets that may belong to a transaction which the copy aborts. */
+function droppedOffsets({ start, end }: Pick<Span, "start" | "end">, { offsets, isExact, aborted } = NOTHING_KEPT) {
+  const all = { firstOffset: start, endOffset: end };
+  const gone = difference(intersection([all], all), offsets);
+  const mayAbort = intersection(aborted.map(({ firstOffset }) => ({ firstOffset, endOffset: Infinity })), all);
+  return { isExact, aborted, gone, ranges: union([...gone, ...mayAbort]) };
 }
 
 /** @param dropped null if a partition is offline */

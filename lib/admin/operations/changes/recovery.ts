@@ -1,6 +1,7 @@
 /** Brings topics back: undeletes them, or clones or restores them from the volume or a backup. */
 
 import { omissionLines } from "../../../backup/verdict.ts";
+import { isDeepStrictEqual } from "node:util";
 import { ACCEPT_DATA_LOSS } from "../../../base/advice.ts";
 import { CommandFailure, UsageError } from "../../../base/command_errors.ts";
 import { counted } from "../../../base/counted.ts";
@@ -20,7 +21,7 @@ import {
   tryUndelete,
   undeleteTopic,
 } from "../snapshots.ts";
-import { countDropped, droppedLine } from "./dropped_records.ts";
+import { atMostDropped, countDropped, droppedLine } from "./dropped_records.ts";
 import type { Plan, Progress } from "./plan.ts";
 import { spansOf } from "./record_counts.ts";
 import { endangeredRecords } from "./removed_records.ts";
@@ -167,7 +168,11 @@ export async function planCopy(client: ClusterClient, params: Copy): Promise<Pla
   const spans = replaced ? await spansOf(client, replaced) : null;
   const count = spans && await countDropped(client, spans, trial!.report.kept);
   /** Includes the records that the replaced topic has received since it was counted. */
-  const droppedLines = ({ former }: Attempt["report"]): string[] => {
+  const droppedLines = ({ former, kept }: Attempt["report"]): string[] => {
+    // The backup may have moved on since the trial.
+    if (spans && !isDeepStrictEqual(kept, trial!.report.kept)) {
+      return [droppedLine(topic, atMostDropped(former ?? spans, kept))];
+    }
     const late = spans?.reduce((sum, { end }, at) => sum + Math.max(0, (former?.[at]?.end ?? 0) - end), 0) ?? 0;
     const total = count && { count: count.count + late, isExact: count.isExact && late === 0 };
     return replaced ? [droppedLine(topic, total)] : [];
