@@ -1,7 +1,7 @@
 /** Brings topics back: undeletes them, or clones or restores them from the volume or a backup. */
 
-import { omissionLines } from "../../../backup/verdict.ts";
 import { isDeepStrictEqual } from "node:util";
+import { omissionLines } from "../../../backup/verdict.ts";
 import { ACCEPT_DATA_LOSS } from "../../../base/advice.ts";
 import { CommandFailure, UsageError } from "../../../base/command_errors.ts";
 import { counted } from "../../../base/counted.ts";
