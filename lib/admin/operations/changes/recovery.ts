@@ -1,6 +1,5 @@
 /** Brings topics back: undeletes them, or clones or restores them from the volume or a backup. */
 
-import { isDeepStrictEqual } from "node:util";
 import { omissionLines } from "../../../backup/verdict.ts";
 import { ACCEPT_DATA_LOSS } from "../../../base/advice.ts";
 import { CommandFailure, UsageError } from "../../../base/command_errors.ts";
@@ -170,7 +169,7 @@ export async function planCopy(client: ClusterClient, params: Copy): Promise<Pla
   /** Includes the records that the replaced topic has received since it was counted. */
   const droppedLines = ({ former, kept }: Attempt["report"]): string[] => {
     // The backup may have moved on since the trial.
-    if (spans && !isDeepStrictEqual(kept, trial!.report.kept)) {
+    if (spans && JSON.stringify(kept) !== JSON.stringify(trial!.report.kept)) {
       return [droppedLine(topic, atMostDropped(former ?? spans, kept))];
     }
     const late = spans?.reduce((sum, { end }, at) => sum + Math.max(0, (former?.[at]?.end ?? 0) - end), 0) ?? 0;
