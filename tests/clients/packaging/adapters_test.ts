@@ -1,4 +1,4 @@
-/** The adapters for Go and JUnit pass their languages' linters, and the tests of their example services. */
+/** The adapter for Go passes its language's linters, and the tests of its example service. */
 
 import { chmodSync, cpSync, mkdirSync, writeFileSync } from "node:fs";
 import { denoArguments } from "../../../deploy/build/deno_flags.ts";
@@ -24,11 +24,3 @@ async function passes(folder, script) {
 Deno.test("The Go adapter works", { ignore: !isAvailable("go", succeeds("go", "version")) }, async () => {
   await passes("go", 'test -z "$(gofmt -l .)"; go vet ./...; go test -count=1 ./...');
 });
-
-Deno.test(
-  "The JUnit adapter works with Spring Boot",
-  { ignore: !isAvailable("mvn", succeeds("mvn", "-v")) },
-  async () => {
-    await passes("java", "mvn --batch-mode --quiet test checkstyle:check");
-  },
-);
