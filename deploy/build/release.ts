@@ -113,6 +113,9 @@ const missing = await makeExecutables();
 if (values.all && missing.length > 0) fail(`cannot get Deno's runtime for ${missing.join(", ")}`);
 deno("run", "-A", "deploy/npm/build.ts", "release");
 deno("run", "-A", "deploy/python/build.ts", "release");
+deno("run", "-A", "deploy/java/build.ts", "release");
+archive(`kaas-maven-${version}.tar.gz`, "release", "kaas-maven");
+rmSync("release/kaas-maven", { recursive: true });
 archive(`kaas-chart-${version}.tgz`, "deploy/helm", "kaas");
 Deno.writeTextFileSync(`release/kaas-${version}.cdx.json`, `${JSON.stringify(await billOfMaterials(), null, 2)}\n`);
 const sums = readdirSync("release").sort().map((name) =>

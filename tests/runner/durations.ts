@@ -77,6 +77,7 @@ export const CI_FILES: Readonly<Record<string, number>> = {
   "tests/clients/packaging/compose_test.ts": 21,
   "tests/clients/packaging/files_test.ts": 1,
   "tests/clients/packaging/install_test.ts": 169,
+  "tests/clients/packaging/java_test.ts": 150,
   "tests/clients/packaging/package_test.ts": 142,
   "tests/clients/packaging/python_test.ts": 64,
   "tests/clients/registry/serializers_test.ts": 20,
