@@ -31,7 +31,7 @@ import { clientsCommand, healthCommand, perfCommand } from "./diagnosis/commands
 import { importKafkaCommand } from "./import_kafka/command.ts";
 import { profilesCommand } from "./profiles/command.ts";
 import { consumeCommand, produceCommand } from "./records/commands.ts";
-import { testBrokerCommand } from "./test_cluster/command.ts";
+import { testBrokerCommand } from "./test_broker/command.ts";
 import { checkVolumeCommand } from "./volume/check_volume.ts";
 import { dumpSegmentCommand } from "./volume/dump_segment.ts";
 import { freeSpaceCommand } from "./volume/free_space.ts";

@@ -6,6 +6,7 @@
 import type { Clock } from "../base/clock.ts";
 import type { Connection } from "../network/server/connection.ts";
 import type { AnyHandler } from "../network/server/handler.ts";
+import type { AccessPolicy, Caller } from "../security/authorization/authorizer.ts";
 import type { Broker } from "./handlers/shared/served_broker.ts";
 
 /** The objects of a running broker that the hooks can access. */
@@ -21,8 +22,10 @@ export interface BrokerInternals {
 }
 
 export interface Instruments {
-  /** The clock of groups and transactions. Unlike the broker's own, it can skip ahead without ending any lease. */
+  /** The clock of committed offsets and transactions. It can skip ahead without ending any lease or session. */
   readonly coordinatorClock: Clock;
+  /** Returns what decides a caller's access, in place of the ACLs alone. */
+  policyFor(caller: Caller, acls: AccessPolicy): AccessPolicy;
   /** Returns the handlers to use in place of the broker's own. */
   wrap(handlers: readonly AnyHandler[], broker: Broker): AnyHandler[];
   /** Called before the broker accepts connections. */

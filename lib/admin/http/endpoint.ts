@@ -13,7 +13,7 @@ import type { HttpAddress } from "./address.ts";
 /** The default connection limit; a browser opens up to six. */
 export const FEW_CONNECTIONS = 256;
 
-interface Answerer extends Pick<HttpOptions, "answer"> {
+export interface Answerer extends Pick<HttpOptions, "answer"> {
   close?(): void;
 }
 

@@ -3,7 +3,7 @@ import type { Logger } from "../../base/observability/logger.ts";
 import type { RunningBroker } from "../../broker/start_broker.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { REGISTRY_PORT, RegistryCode } from "../../registry/api.ts";
-import { FEW_CONNECTIONS, type RunningEndpoint, startEndpoint } from "../http/endpoint.ts";
+import { type Answerer, FEW_CONNECTIONS, type RunningEndpoint, startEndpoint } from "../http/endpoint.ts";
 import type { RegistrySettings } from "./settings.ts";
 
 /**
@@ -14,11 +14,15 @@ const MAX_CONNECTIONS = 2048;
 /** A connection takes several times the memory of one to a Kafka listener. */
 const PART_OF_MAX_CONNECTIONS = 1 / 4;
 
-/** Binds the schema registry's port. Returns null if that is turned off, or cannot be served. */
+/**
+ * Binds the schema registry's port. Returns null if that is turned off, or cannot be served.
+ * @param wrap lets a test broker come between the port and the registry
+ */
 export function startRegistry(
   broker: RunningBroker,
   { config, registry }: { readonly config: BrokerConfig; readonly registry: RegistrySettings | null },
   logger: Logger,
+  wrap = (gateway: Answerer): Answerer => gateway,
 ): RunningEndpoint | null {
   if (registry === null) return null;
   const affordable = Math.min(MAX_CONNECTIONS, PART_OF_MAX_CONNECTIONS * config.get("max.connections"));
@@ -41,7 +45,7 @@ export function startRegistry(
     async load(loginListeners, isLocal) {
       const { RegistryGateway } = await import("./gateway.ts");
       const service = await broker.schemas.service();
-      return new RegistryGateway(broker, service, registry, loginListeners, isLocal, admitsAnonymous);
+      return wrap(new RegistryGateway(broker, service, registry, loginListeners, isLocal, admitsAnonymous));
     },
     failureOf: (message) => ({ error_code: RegistryCode.INTERNAL, message }),
   });

@@ -1,5 +1,6 @@
 /** Connects a broker's group and transaction coordinators to their journals and to each other. */
 
+import type { Clock } from "../../base/clock.ts";
 import type { MemoryBudget } from "../../base/memory_budget.ts";
 import type { BrokerReport } from "../../cluster/membership/broker_report.ts";
 import type { Membership } from "../../cluster/membership/membership.ts";
@@ -42,6 +43,8 @@ export interface CreateCoordinatorsOptions {
   readonly authorizer: Authorizer;
   readonly memory: MemoryBudget;
   readonly barrier: CommitBarrier;
+  /** The clock of group members' sessions; defaults to the platform's. */
+  readonly sessionClock?: Clock;
   /** Collects the journals that need a repair. */
   readonly lostFiles: Set<string>;
 }
@@ -74,6 +77,7 @@ export function createCoordinators(
     topics,
     deleted,
     random,
+    sessionClock: options.sessionClock,
     authorizer,
   });
   const producerIds = new ProducerIds(disk, clusterPath(dataFolder, "producer_ids"), nodeId);

@@ -3,7 +3,7 @@
  * shard to the broker that the assignment names.
  */
 
-import type { Random } from "../../base/clock.ts";
+import type { Clock, Random } from "../../base/clock.ts";
 import { errorText } from "../../base/observability/logger.ts";
 import { ANONYMOUS_PRINCIPAL, userPrincipal } from "../../base/principal.ts";
 import { groupShardOf } from "../../cluster/membership/shard_layout.ts";
@@ -34,6 +34,7 @@ export interface GroupCoordinatorsOptions {
   readonly topics: Topics;
   readonly deleted: DeletedTopics;
   readonly random: Random;
+  readonly sessionClock?: Clock | undefined;
   readonly config: BrokerConfig;
   readonly authorizer: Authorizer;
 }
@@ -146,7 +147,7 @@ function* offsetsIn(coordinator: GroupCoordinator, { name, topicId }: TopicIdent
 
 function coordinatorOptions(options: GroupCoordinatorsOptions): Omit<CoordinatorOptions, "journal"> {
   const { clock } = options.shards;
-  const { random, config } = options;
+  const { random, config, sessionClock } = options;
   const delay = "group.initial.rebalance.delay.ms";
   const initialDelayMs = config.layersOf(delay)[0].layer === "default" ? null : config.get(delay);
   const settingsOf: CoordinatorOptions["settings"] = (groupId) => ({
@@ -170,6 +171,7 @@ function coordinatorOptions(options: GroupCoordinatorsOptions): Omit<Coordinator
   config.onChange(() => cache = new WeakMap());
   return {
     clock,
+    sessionClock,
     random,
     memory: options.shards.memory,
     topics: topicViewOf(options),

@@ -37,7 +37,7 @@ import { GroupOffsets, type OffsetCommit, type OffsetSettings } from "./group_of
 import { type GroupEntry, type GroupListing, GroupRegistry } from "./group_registry.ts";
 import { groupRemoval, successorRemovals } from "./group_store.ts";
 import { type AnyGroup, type GroupOfType, hasType, type ManagedType, newGroup } from "./group_types.ts";
-import type { MembershipSettings } from "./membership/group_membership.ts";
+import type { GroupMembership, MembershipSettings } from "./membership/group_membership.ts";
 import { emptinessProblem, type HeartbeatContext, type MemberHeartbeat } from "./membership/heartbeat.ts";
 import { JOINING_EPOCH } from "./membership/member.ts";
 import {
@@ -92,6 +92,8 @@ export interface CoordinatorOptions {
   /** Resolves when the journal's folder exists and is not otherwise in use in this process. */
   readonly ready?: Promise<void>;
   readonly clock: Clock;
+  /** The clock of members' sessions and of rebalances, if `clock` can skip ahead. */
+  readonly sessionClock?: Clock | undefined;
   readonly random: Random;
   readonly topics: TopicView;
   readonly memory?: MemoryPool | undefined;
@@ -128,9 +130,10 @@ export class GroupCoordinator {
   constructor(options: Omit<CoordinatorOptions, "journal">);
   constructor(options: Omit<CoordinatorOptions, "journal"> & Partial<CoordinatorOptions>) {
     this.#options = options;
-    const { journal, ready, clock, random, topics } = options;
+    const { journal, ready, clock, sessionClock = clock, random, topics } = options;
     this.#registry = new GroupRegistry({
       clock,
+      sessionClock,
       random,
       topics,
       memory: options.memory,
@@ -250,6 +253,19 @@ export class GroupCoordinator {
       if (group.type === "consumer") return group.classicMembers.leave(members, wallMs);
       return members.map(() => ErrorCode.UNKNOWN_MEMBER_ID);
     }, ErrorCode.COORDINATOR_NOT_AVAILABLE);
+  }
+
+  /** Removes a member of any type of group, as the end of its session would. Resolves once that is durable. */
+  async evict(groupId: string, memberId: string): Promise<void> {
+    const entry = this.#registry.active(groupId);
+    if (entry === undefined) return;
+    await this.#registry.runSaved(entry, (nowMs, wallMs) => {
+      const { group } = entry;
+      if (group.type === "classic") return void group.leave([{ memberId, groupInstanceId: null }], nowMs, wallMs);
+      const managed: GroupMembership = group;
+      const member = managed.members.get(memberId);
+      if (member !== undefined) managed.remove(member, wallMs);
+    }, undefined);
   }
 
   /** Handles a ConsumerGroupHeartbeat. @param apiVersion the request version */
@@ -449,6 +465,11 @@ export class GroupCoordinator {
   /** Returns the number of members; 0 for an unknown group. */
   memberCount(groupId: string): number {
     return this.#registry.active(groupId)?.group.members.size ?? 0;
+  }
+
+  /** Returns a group for reading; undefined if it has no members. */
+  withMembers(groupId: string): AnyGroup | undefined {
+    return this.memberCount(groupId) > 0 ? this.#registry.active(groupId)!.group : undefined;
   }
 
   /** Returns the topics that a group's members read; null if it has none, or their protocol does not tell. */

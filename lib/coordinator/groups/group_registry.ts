@@ -49,6 +49,8 @@ import { ProducerEpochs } from "./producer_epochs.ts";
 
 export interface GroupRegistryOptions {
   readonly clock: Clock;
+  /** The clock of members' sessions and of rebalances. */
+  readonly sessionClock: Clock;
   readonly random: Random;
   readonly topics: TopicView;
   readonly memory?: MemoryPool | undefined;
@@ -383,8 +385,8 @@ export class GroupRegistry {
 
   /** Handles the group's expired deadlines, then runs `command`. */
   run<T>(entry: GroupEntry, command: (nowMs: number, wallMs: number) => T): T {
-    const { clock } = this.#options;
-    const nowMs = clock.monotonicMs();
+    const { clock, sessionClock } = this.#options;
+    const nowMs = sessionClock.monotonicMs();
     const wallMs = clock.wallMs();
     entry.group.advance(nowMs, wallMs);
     const result = command(nowMs, wallMs);
@@ -565,7 +567,7 @@ export class GroupRegistry {
   }
 
   #restoreClassic(entry: GroupEntry, stored: StoredGroup, parts: readonly StoredEntry[]): void {
-    const nowMs = this.#options.clock.monotonicMs();
+    const nowMs = this.#options.sessionClock.monotonicMs();
     const { group } = entry;
     if (group.type !== "classic") return;
     entry.isSaved = true;
@@ -588,7 +590,7 @@ export class GroupRegistry {
 
   #restoreMembership(entry: GroupEntry, type: ManagedType, parts: readonly StoredEntry[]): void {
     const { groupId } = entry;
-    const nowMs = this.#options.clock.monotonicMs();
+    const nowMs = this.#options.sessionClock.monotonicMs();
     const stored = new StoredMembership();
     for (const part of parts) if (part.kind === type) stored.add(part);
     const group = newGroup(type, groupId, this.#options);
@@ -617,9 +619,9 @@ export class GroupRegistry {
     if (wakeMs >= entry.timerDueMs) return;
     entry.timer?.cancel();
     entry.timerDueMs = wakeMs;
-    const { clock } = this.#options;
-    const delayMs = Math.max(0, Math.ceil(wakeMs - clock.monotonicMs()));
-    entry.timer = clock.schedule(delayMs, () => {
+    const { sessionClock } = this.#options;
+    const delayMs = Math.max(0, Math.ceil(wakeMs - sessionClock.monotonicMs()));
+    entry.timer = sessionClock.schedule(delayMs, () => {
       entry.timer = null;
       entry.timerDueMs = Infinity;
       if (this.#refusal !== ErrorCode.NONE) return;

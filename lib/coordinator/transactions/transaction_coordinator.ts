@@ -250,6 +250,12 @@ export class TransactionCoordinator {
     return saved.find((errorCode) => errorCode !== ErrorCode.NONE) ?? ErrorCode.NONE;
   }
 
+  /** Begins to abort a transaction that is ongoing, as a timeout does. */
+  abort(transactionalId: string): void {
+    const entry = this.#entries.get(transactionalId);
+    if (this.availability === ErrorCode.NONE && entry?.transaction.state === "Ongoing") this.#fence(entry);
+  }
+
   #isPaused(topic: string): boolean {
     const untilMs = this.#pausedUntilMs.get(topic);
     return untilMs !== undefined && this.#options.clock.monotonicMs() < untilMs;

@@ -51,7 +51,12 @@ export class Authorizer {
   #cache = new Map<string, Map<string, Decisions>>();
   #cacheBytes = 0;
 
-  constructor(config: Pick<BrokerConfig, "get">, readonly audit: Audit) {
+  /** @param policyFor lets a test broker deny more than the ACLs do */
+  constructor(
+    config: Pick<BrokerConfig, "get">,
+    readonly audit: Audit,
+    private readonly policyFor?: (caller: Caller, acls: AccessPolicy) => AccessPolicy,
+  ) {
     const isEnabled = config.get("authorizer.class.name") !== "";
     this.mode = config.get("authorizer.trial.enable") ? "trial" : isEnabled ? "enforcing" : "off";
     this.policy = {
@@ -79,7 +84,7 @@ export class Authorizer {
 
   /** Returns a caller's access. `api` names the request or endpoint in the audit trail. */
   accessOf(caller: Caller, api: string): Access {
-    return new Access(this, caller, api);
+    return new Access(this.policyFor?.(caller, this) ?? this, caller, api);
   }
 
   /** Returns the bit set of operations that the ACLs allow on a resource. Null stands for any one topic. */

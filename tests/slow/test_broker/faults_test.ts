@@ -71,6 +71,7 @@ Deno.test("Faults of kaas test-broker", async (t) => {
       await kaas.call("addFault", { api, topic: "b", error: "POLICY_VIOLATION" });
       const codes = codesIn(await client.call(api, fields, version));
       assert.deepEqual(codes.filter((code) => code && code !== ErrorCode.TOPIC_ALREADY_EXISTS), [44]);
+      await assert.rejects(kaas.call("checkFaults"), new RegExp(`"other".* never fired. .*: ${api} a`));
     });
   }
 

@@ -64,7 +64,7 @@ Deno.test("A reset returns to the fixtures, at the same addresses", async () => 
   await kaas.call("advanceClock", { ms: 1e10 });
   assert.match(await kaas.kaas("consume orders:2 -f %T"), /^1000/, "old fixtures do not expire");
   await kaas.call("addFault", { loseResponse: true });
-  await kaas.call("reset");
+  await assert.rejects(kaas.call("reset"), /never fired/);
   assert.deepEqual(await state(), first);
   const after = await use();
   assert.ok(after[0] !== before[0] && after[1] > before[1], "a client that lives on is not confused");
@@ -149,7 +149,7 @@ Deno.test("A wrong option, fixture or call gets an error that names it", async (
   await using kaas = spawnTestBroker();
   const refuses = (method, params, message) => assert.rejects(kaas.call(method, params), message);
   assert.match((await kaas.send("{")).error, /JSON/);
-  assert.deepEqual(await kaas.send('{"id":"x","method":"reset"}'), { id: "x", error: "the first call must be start" });
+  assert.deepEqual(await kaas.send('{"id":"x","method":"reset"}', "x"), { id: "x", error: "the first call must be start" });
   await refuses("begin", {}, /unknown method begin, expected one of start/);
   await refuses("start", { broker: 2 }, /unknown option broker, expected { brokers/);
   await refuses("start", { brokers: 0 }, /brokers: must be a positive integer/);
@@ -178,7 +178,7 @@ Deno.test("A wrong option, fixture or call gets an error that names it", async (
   await refuses("start", {}, /started already/);
   await refuses("addFault", { api: "produce", error: "NOT_CONTROLLER" }, /unknown api produce, .*Produce/);
   await refuses("addFault", { api: "Produce", error: "OOPS" }, /OOPS, which is not the name of a Kafka error/);
-  await refuses("addFault", { api: "Produce" }, /give error, delayMs or loseResponse/);
+  await refuses("addFault", { api: "Produce" }, /give error, delayMs, loseResponse or evict/);
   for (const api of ["EndTxn", "JoinGroup", "ElectLeaders"]) {
     await refuses("addFault", { api, topic: "t", delayMs: 1 }, new RegExp(`never match, since ${api} .* topic`));
   }

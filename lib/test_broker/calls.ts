@@ -2,7 +2,8 @@
 
 import * as z from "zod";
 import { toDotPath } from "zod/v4/core";
-import { ErrorCode } from "../../lib/base/errors.ts";
+import { ErrorCode } from "../base/errors.ts";
+import { type AclOperation, operationCodes } from "../security/authorization/acl.ts";
 
 const settings = z.record(z.string(), z.union([z.string(), z.number(), z.boolean()]));
 const count = z.int("must be a positive integer").positive("must be a positive integer");
@@ -19,6 +20,30 @@ export const topicList = z.array(topic);
 const partition = { topic: z.string(), partition: index.default(0) };
 const ofBroker = options({ broker: index.default(0) });
 const nothing = options({});
+const timeoutMs = index.default(30_000);
+
+/** Which requests a rule is about. */
+const selectors = {
+  api: z.string().optional(),
+  topic: z.string().optional(),
+  partition: index.optional(),
+  group: z.string().optional(),
+  clientId: z.string().optional(),
+  broker: index.optional(),
+  nth: count.optional(),
+  times: count.optional(),
+};
+
+const acl = options({
+  principal: z.string(),
+  operation: z.enum(Object.keys(operationCodes) as AclOperation[]),
+  topic: z.string().optional(),
+  group: z.string().optional(),
+  transactionalId: z.string().optional(),
+  cluster: z.boolean().optional(),
+  prefixed: z.boolean().default(false),
+  deny: z.boolean().default(false),
+});
 
 const PARAMS = {
   start: options({
@@ -26,22 +51,41 @@ const PARAMS = {
     topics: topicList.default([]),
     settings: settings.default({}),
     fixtures: z.string().optional(),
+    acls: z.array(acl).default([]),
   }),
+  stop: nothing,
+  clear: nothing,
   reset: nothing,
   keep: nothing,
   logs: nothing,
   createTopic: topic,
-  addFault: options({
-    api: z.string().optional(),
+  produce: options({ topic: z.string(), records: z.array(z.record(z.string(), z.unknown())) }),
+  records: options({ topic: z.string(), count: index.default(0), timeoutMs }),
+  waitForAssignment: options({
+    group: z.string().optional(),
     topic: z.string().optional(),
-    broker: index.optional(),
-    times: count.optional(),
+    members: count.default(1),
+    timeoutMs,
+  }),
+  waitUntilIdle: options({ timeoutMs }),
+  addFault: options({
+    ...selectors,
     error: errorName.optional(),
-    applied: z.boolean().default(false),
-    delayMs: index.default(0),
-    loseResponse: z.boolean().default(false),
+    applied: z.boolean().optional(),
+    delayMs: index.optional(),
+    loseResponse: z.boolean().optional(),
+    evict: z.string().optional(),
+    status: z.int().min(400).max(599).optional(),
   }),
   clearFaults: nothing,
+  checkFaults: nothing,
+  hold: options(selectors),
+  waitForHold: options({ hold: count.optional(), timeoutMs }),
+  release: options({ hold: count.optional() }),
+  evict: options({ group: z.string(), member: z.string().optional() }),
+  beginSearch: nothing,
+  nextFailure: nothing,
+  endSearch: options({ language: z.enum(["python", "javascript", "go", "java"]).default("javascript") }),
   refuseWrites: options({ topic: z.string().optional(), error: errorName.default("NOT_ENOUGH_REPLICAS") }),
   acceptWrites: nothing,
   dropConnections: nothing,
@@ -55,7 +99,7 @@ const PARAMS = {
 
 export type Method = keyof typeof PARAMS;
 export type Params<Name extends Method> = z.output<(typeof PARAMS)[Name]>;
-export type Call = { [Name in Method]: { readonly method: Name; readonly params: Params<Name> } }[Method];
+type Call = { [Name in Method]: { readonly method: Name; readonly params: Params<Name> } }[Method];
 
 /** Null counts as absent, since that is how most languages write an omitted argument. */
 function options<Shape extends z.ZodRawShape>(shape: Shape) {
@@ -69,7 +113,12 @@ function options<Shape extends z.ZodRawShape>(shape: Shape) {
   }, object);
 }
 
-const envelope = options({ id: z.unknown().optional(), method: z.string(), params: z.unknown().optional() });
+const envelope = options({
+  id: z.unknown().optional(),
+  cluster: z.union([z.string(), z.number()]).optional(),
+  method: z.string(),
+  params: z.unknown().optional(),
+});
 
 /** @throws {Error} */
 export function parseCall(json: unknown): Call {

@@ -4,10 +4,10 @@
  * still, as that of a killed process would, and is collected as garbage.
  */
 
-import { type Clock, systemClock, systemRandom, type Timer } from "../../lib/base/clock.ts";
-import type { Disk, FileHandle } from "../../lib/volume/disk/disk.ts";
-import type { MachineLocks } from "../../lib/volume/disk/machine.ts";
-import { realDisk } from "../../lib/volume/disk/real_disk.ts";
+import { type Clock, systemClock, systemRandom, type Timer } from "../../base/clock.ts";
+import type { Disk, FileHandle } from "../../volume/disk/disk.ts";
+import type { MachineLocks } from "../../volume/disk/machine.ts";
+import { realDisk } from "../../volume/disk/real_disk.ts";
 import type { SkippingClock } from "./skipping_clock.ts";
 
 /** The machine that last took each lock, by path. */
