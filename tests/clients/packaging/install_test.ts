@@ -2,7 +2,8 @@
 
 import assert from "node:assert/strict";
 import type { CommandUnknownOpts } from "@commander-js/extra-typings";
-import { NpmProject } from "../../support/processes/npm_package.ts";
+import { installedFolder } from "../../support/clients/toolchain.ts";
+import { documentedInstalls, NpmProject } from "../../support/processes/npm_package.ts";
 import { freePort } from "../../support/processes/ports.ts";
 import { isAvailable, succeeds } from "../../support/processes/programs.ts";
 import { allCommands } from "../../support/source/command_reference.ts";
@@ -10,6 +11,7 @@ import { codeBlocks } from "../../support/source/markdown.ts";
 import { readSource } from "../../support/source/source_files.ts";
 
 const hasTools = isAvailable("npm and git", succeeds("npm", "--version") && succeeds("git", "--version"));
+const node = installedFolder("node");
 
 /** A line for bash that must succeed; or, for a command that has nothing to act on here, with its own refusal. */
 type Use = string | readonly [line: string, refusal: RegExp];
@@ -116,9 +118,11 @@ Deno.test("Every command has a use that runs from the bundle", () => {
   assert.deepEqual(allCommands().flatMap(pathsOf).filter((path) => !isUsed(path)), []);
 });
 
-Deno.test("npm installs kaas from a git URL, with empty caches", { ignore: !hasTools }, async (t) => {
+Deno.test("npm 12 installs kaas from a git URL, with empty caches", { ignore: !hasTools || !node }, async (t) => {
   using project = new NpmProject();
-  const install = `echo {} >package.json; npm install --no-audit --no-fund ${await project.gitUrl()}`;
+  const install = `${await project.npm12(node!)}echo {} >package.json; ${
+    documentedInstalls(await project.gitUrl()).local
+  }`;
   // The build begins with empty caches, as on a new machine. What it has built must do without them.
   const caches = { DENO_DIR: `${project.folder}/caches/deno`, npm_config_cache: `${project.folder}/caches/npm` };
   await project.says(`${install}; rm -rf origin caches`, caches);

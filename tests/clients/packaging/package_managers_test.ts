@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { installedFolder } from "../../support/clients/toolchain.ts";
-import { NpmProject } from "../../support/processes/npm_package.ts";
+import { documentedInstalls, NpmProject } from "../../support/processes/npm_package.ts";
 
 const node = installedFolder("node");
 
@@ -40,18 +40,19 @@ Deno.test("The npm package works as a library and as a command", { ignore: node 
   }
 });
 
-Deno.test("npm builds kaas from a git URL", { ignore: node === null }, async (t) => {
+Deno.test("npm 12 builds kaas from a git URL", { ignore: node === null }, async (t) => {
   using project = new NpmProject();
-  const url = await project.gitUrl();
+  const { npx, global } = documentedInstalls(await project.gitUrl());
+  const npm12 = await project.npm12(node!);
   const env = { npm_config_prefer_offline: "true", npm_config_audit: "false", npm_config_prefix: project.folder };
 
   await t.step("for npx", async () => {
-    await project.says(`npx --yes ${url} --version`, env);
-    await project.checkCommand(`npx --yes ${url}`, env);
+    await project.says(`${npm12}${npx} --version`, env);
+    await project.checkCommand(npx, { ...env, npm_config_yes: "true" });
   });
 
   await t.step("for a global installation", async () => {
-    await project.says(`npm install --global --install-links ${url}`, env);
+    await project.says(npm12 + global, env);
     await project.checkCommand("kaas", { PATH: `${project.folder}/bin:${Deno.env.get("PATH")}` });
   });
 });

@@ -1,12 +1,22 @@
 /** The npm package, made by its task and installed from its tarball into an empty project outside the repository. */
 
 import assert from "node:assert/strict";
-import { repositoryFolder } from "../source/source_files.ts";
+import { codeBlocks } from "../source/markdown.ts";
+import { readSource, repositoryFolder } from "../source/source_files.ts";
 import { temporaryFolder } from "../volumes/temporary_folder.ts";
 import { until } from "./broker_process.ts";
 import { checkConsole } from "./console_check.ts";
 
 const TIMEOUT_S = 600;
+
+/** The quick start's three commands for npm, with a real git URL. */
+export function documentedInstalls(url: string): { npx: string; local: string; global: string } {
+  const block = codeBlocks(readSource("docs/getting-started/quick-start.md"), "sh").find((one) =>
+    /^npx .*git\+/.test(one)
+  )!;
+  const [npx, local, global] = block.split("\n").map((line) => line.replace(/git\+https:.*/, () => url));
+  return { npx, local, global };
+}
 
 export class NpmProject implements Disposable {
   readonly #temporary = temporaryFolder({ prefix: "kaas package " });
@@ -85,6 +95,13 @@ export class NpmProject implements Disposable {
       "cd origin; git init -q; git add .; git -c user.name=kaas -c user.email=kaas@example.org commit -qm kaas",
     );
     return `"git+file://${this.folder}/origin"`;
+  }
+
+  /** Installs npm 12 beside the project. Resolves to the start of a script that uses it, with a Node.js that it accepts. */
+  async npm12(nodeFolder: string): Promise<string> {
+    await this.says("npm install --prefix npm12 --prefer-offline --no-audit --no-fund npm@12.2.3");
+    return `export npm_config_globalconfig="$(npm config get globalconfig)" npm_config_audit=false npm_config_yes=true
+      PATH="$PWD/npm12/node_modules/.bin:${nodeFolder}:$PATH"\n`;
   }
 
   /** Checks that a shell's `command` starts a broker with its console, and that the commands it suggests work. */
