@@ -5,6 +5,7 @@ import os
 import signal
 import subprocess
 import sys
+from importlib.metadata import files
 from pathlib import Path
 
 from deno import find_deno_bin
@@ -13,7 +14,14 @@ from deno import find_deno_bin
 def command(*args: str) -> list[str]:
     dist = Path(__file__).with_name("dist")
     flags = json.loads((dist / "deno_flags.json").read_bytes())
-    return [find_deno_bin(), "run", *flags, str(dist / "kaas" / "main.js"), *args]
+    return [_deno(), "run", *flags, str(dist / "kaas" / "main.js"), *args]
+
+
+def _deno() -> str:
+    # `find_deno_bin` looks beside the interpreter, but under `uv run --with` the package is in another environment.
+    # The package's own list of files is wrong only after `pip install --target`.
+    listed = (Path(str(file.locate())) for file in files("deno") or [] if file.name in ("deno", "deno.exe"))
+    return next((str(path.resolve()) for path in listed if path.is_file()), None) or find_deno_bin()
 
 
 def environment() -> dict[str, str]:
