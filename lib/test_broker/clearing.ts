@@ -52,7 +52,9 @@ export class Clearing {
     let behind: (readonly [groupId: string, lines: string[]])[] = [];
     await waitFor("for the groups", Infinity, async () => {
       const appended = progress.appendedBytes;
-      behind = await Promise.all(groups.list().map(async (group) => [group.groupId, await progress.behind(group)] as const));
+      behind = await Promise.all(
+        groups.list().map(async (group) => [group.groupId, await progress.behind(group)] as const),
+      );
       const lines = behind.flatMap(([groupId, lines]) => this.#stalled.has(groupId) ? [] : lines);
       const nowMs = systemClock.monotonicMs();
       const work = `${appended} ${lines}`;
@@ -65,7 +67,9 @@ export class Clearing {
 
   async #abortTransactions(): Promise<void> {
     const { brokers, progress } = this.options;
-    const open = new Map(progress.openTransactions().map(({ transactionalId, startedAtMs }) => [transactionalId, startedAtMs]));
+    const open = new Map(
+      progress.openTransactions().map(({ transactionalId, startedAtMs }) => [transactionalId, startedAtMs]),
+    );
     await waitFor("for transactions to end", TIMEOUT_MS, () => {
       const left = progress.openTransactions().filter((one) => open.get(one.transactionalId) === one.startedAtMs);
       for (const { transactionalId } of left) {
@@ -78,21 +82,25 @@ export class Clearing {
   async #removeRecords(): Promise<string[]> {
     const { brokers, readers } = this.options;
     const obstacles: string[] = [];
-    const cuts = await Promise.all([...brokers.any.topics.all()].flatMap(({ name, topicId }) =>
-      brokers.partitionsOf(name).map(async (partition) => {
-        const log = await brokers.logOf(partition);
-        if (typeof log === "string") obstacles.push(log);
-        else if (log.highWatermark < log.logEndOffset) obstacles.push(`${partitionKey(partition)} is being written`);
-        if (typeof log === "string") return [];
-        const offset = log.highWatermark;
-        readers.raiseFloor(partition, topicId, offset);
-        return offset > log.logStartOffset ? [{ partition, log, offset }] : [];
-      })
-    ));
-    await settleAll(cuts.flat().map(async ({ partition, log, offset }) => {
-      const { errorCode } = await log.deleteRecords(offset);
-      if (errorCode !== ErrorCode.NONE) obstacles.push(`${partitionKey(partition)} has ${errorName(errorCode)}`);
-    }));
+    const cuts = await Promise.all(
+      [...brokers.any.topics.all()].flatMap(({ name, topicId }) =>
+        brokers.partitionsOf(name).map(async (partition) => {
+          const log = await brokers.logOf(partition);
+          if (typeof log === "string") obstacles.push(log);
+          else if (log.highWatermark < log.logEndOffset) obstacles.push(`${partitionKey(partition)} is being written`);
+          if (typeof log === "string") return [];
+          const offset = log.highWatermark;
+          readers.raiseFloor(partition, topicId, offset);
+          return offset > log.logStartOffset ? [{ partition, log, offset }] : [];
+        })
+      ),
+    );
+    await settleAll(
+      cuts.flat().map(async ({ partition, log, offset }) => {
+        const { errorCode } = await log.deleteRecords(offset);
+        if (errorCode !== ErrorCode.NONE) obstacles.push(`${partitionKey(partition)} has ${errorName(errorCode)}`);
+      }),
+    );
     return obstacles;
   }
 
@@ -102,12 +110,19 @@ export class Clearing {
     if (groups.unknown.length > 0) return groups.unknown;
     const live = groups.list();
     const deletions = brokers.all.flatMap((broker) =>
-      broker.groups.list().filter(({ groupId }) => !live.some((one) => one.groupId === groupId)).map(async ({ groupId, type }) => {
-        const code = await (type === "share" ? deleteShareGroup(broker.shares, groupId) : broker.groups.of(groupId).deleteGroup(groupId));
-        return code === ErrorCode.NONE ? [] : [`group ${groupId} has ${errorName(code)}`];
-      })
+      broker.groups.list().filter(({ groupId }) => !live.some((one) => one.groupId === groupId)).map(
+        async ({ groupId, type }) => {
+          const code = await (type === "share"
+            ? deleteShareGroup(broker.shares, groupId)
+            : broker.groups.of(groupId).deleteGroup(groupId));
+          return code === ErrorCode.NONE ? [] : [`group ${groupId} has ${errorName(code)}`];
+        },
+      )
     );
-    return (await Promise.all([...deletions, ...live.filter(({ isShare }) => !isShare).map((one) => this.#commitStart(one))])).flat();
+    return (await Promise.all([
+      ...deletions,
+      ...live.filter(({ isShare }) => !isShare).map((one) => this.#commitStart(one)),
+    ])).flat();
   }
 
   async #commitStart({ groupId, topics }: LiveGroup): Promise<string[]> {

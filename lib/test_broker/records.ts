@@ -38,7 +38,10 @@ export interface ShownRecord {
 const utf8 = new TextDecoder("utf-8", { ignoreBOM: true });
 
 /** Writes nothing if a record is wrong. @throws {Error} */
-export async function produce({ brokers, leaders, registry }: RecordsOptions, { topic, records }: Params<"produce">): Promise<void> {
+export async function produce(
+  { brokers, leaders, registry }: RecordsOptions,
+  { topic, records }: Params<"produce">,
+): Promise<void> {
   const encode = await encoderOf(registry(), topic);
   const encoded: InputRecord[] = [];
   for (const [at, given] of records.entries()) {
@@ -56,11 +59,16 @@ export async function produce({ brokers, leaders, registry }: RecordsOptions, { 
   }
   // After advanceClock, a record with the machine's time would look old.
   const nowMs = Math.round(brokers.any.clock.wallMs());
-  await new RecordWriter(leaders, systemRandom, topic).write(encoded.map((one) => ({ ...one, timestamp: one.timestamp ?? nowMs })));
+  await new RecordWriter(leaders, systemRandom, topic).write(
+    encoded.map((one) => ({ ...one, timestamp: one.timestamp ?? nowMs })),
+  );
 }
 
 /** Text takes the latest schema of the topic's subject, and bytes stay as they are. */
-async function encoderOf(registry: RegistryClient | null, topic: string): Promise<(record: InputRecord) => Promise<InputRecord>> {
+async function encoderOf(
+  registry: RegistryClient | null,
+  topic: string,
+): Promise<(record: InputRecord) => Promise<InputRecord>> {
   const encoders = new Map<RecordPart, RecordEncoder | undefined>();
   for (const part of RECORD_PARTS) {
     const options = { [part === "key" ? "keySchema" : "schema"]: `${topic}-${part}` };
@@ -99,7 +107,9 @@ export async function recordsOf(
       hasOpen ||= log.lastStableOffset < log.highWatermark;
     }
     while (!reader.isDone) for (const record of await reader.poll()) records.push(record);
-    if (records.length < count) obstacles.push(`${topic} has ${records.length}${hasOpen ? ", and an open transaction" : ""}`);
+    if (records.length < count) {
+      obstacles.push(`${topic} has ${records.length}${hasOpen ? ", and an open transaction" : ""}`);
+    }
     return obstacles;
   });
   const schemas = registry();
@@ -128,5 +138,7 @@ async function shown(record: ReadRecord, decoder: RecordDecoder | null): Promise
 
 function noTopic(brokers: Brokers, topic: string): Error {
   const names = Array.from(brokers.any.topics.all(), ({ name }) => name).sort().slice(0, 20);
-  return new Error(`there is no topic ${topic}${names.length > 0 ? `, only ${names.join(", ")}` : ""}; name it in the option topics`);
+  return new Error(
+    `there is no topic ${topic}${names.length > 0 ? `, only ${names.join(", ")}` : ""}; name it in the option topics`,
+  );
 }

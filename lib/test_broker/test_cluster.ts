@@ -74,11 +74,20 @@ export class TestCluster {
     const faults = new Faults({
       logger,
       evict: (group, memberId) => this.#evictFor(group, memberId),
-      observe: (request, hits) => this.#search?.observe(request, hits),
+      observe: (request, hits) => {
+        if (hits.length > 0) groups.troubled();
+        this.#search?.observe(request, hits);
+      },
     });
     this.#rules = faults.rules;
     this.#settings = new ClusterSettings(initial, options.resolveSettings);
-    this.#traffic = new Traffic({ faults, groups, readers, survivors: this.#survivors, schemaRanges: this.#schemaRanges });
+    this.#traffic = new Traffic({
+      faults,
+      groups,
+      readers,
+      survivors: this.#survivors,
+      schemaRanges: this.#schemaRanges,
+    });
     const brokers = this.#brokers = new Brokers({
       count: initial.brokers,
       hooks: this.#traffic,
@@ -92,7 +101,9 @@ export class TestCluster {
 
   async start(): Promise<Addresses> {
     const { fixtures, topics } = this.initial;
-    if (fixtures !== undefined) this.#fixtures = await (await import("./fixtures/fixtures.ts")).Fixtures.read(fixtures, topics);
+    if (fixtures !== undefined) {
+      this.#fixtures = await (await import("./fixtures/fixtures.ts")).Fixtures.read(fixtures, topics);
+    }
     await this.#begin();
     const { nodeIds, registryUrl, dataFolder } = this.#brokers;
     const brokers = nodeIds.map((nodeId) => this.#brokers.get(nodeId).address);
@@ -196,6 +207,7 @@ export class TestCluster {
       const all = group.members.map(({ memberId, clientId }) => `${memberId} (client ID ${clientId})`);
       throw new Error(`member must name one of the members of group ${groupId}: ${all.join(", ")}`);
     }
+    this.#groups.troubled();
     await this.#groups.evict(group, meant);
     return meant[0].memberId;
   }
@@ -266,7 +278,11 @@ export class TestCluster {
 
   #recordsOptions(): RecordsOptions {
     const hasSchemas = () => this.#schemaRanges.isUsed || !!this.#fixtures?.hasSchemas;
-    return { brokers: this.#brokers, leaders: this.#leaders(), registry: () => hasSchemas() ? RegistryClient.of(this.#client) : null };
+    return {
+      brokers: this.#brokers,
+      leaders: this.#leaders(),
+      registry: () => hasSchemas() ? RegistryClient.of(this.#client) : null,
+    };
   }
 
   /** Ends the rules, does what comes after a test, and then fails if a rule has never fired. */
@@ -274,6 +290,7 @@ export class TestCluster {
     const unfired = this.#rules.check();
     this.#search = null;
     this.#rules.end();
+    this.#groups.endTest();
     await work();
     if (unfired !== null) throw unfired;
   }

@@ -68,12 +68,18 @@ export class Traffic implements Hooks {
     };
   }
 
-  async #pass(api: string, handler: AnyHandler, broker: Broker, given: Part, own: RequestContext): Promise<Reply<Part>> {
+  async #pass(
+    api: string,
+    handler: AnyHandler,
+    broker: Broker,
+    given: Part,
+    own: RequestContext,
+  ): Promise<Reply<Part>> {
     const { faults, groups, readers, survivors, schemaRanges } = this.options;
     const { topics, nodeId } = broker;
     if (this.#preparation !== null) await this.#preparation;
     const memberId = given.memberId as string | undefined;
-    if (memberId) groups.heard(memberId, own.signal);
+    this.#noteMember(api, given, own);
     if (api === "CallRegistry") schemaRanges.heard(`${given.method}`, `${given.path}`);
     const { request, context, places } = api === "Fetch"
       ? readers.fetching(given as FetchRequest, own, topics)
@@ -88,6 +94,19 @@ export class Traffic implements Hooks {
       handle: async (request) => survivors.adjusted(await handler.handle(request, context), summary, request),
       onLoss: () => groups.cutOff(own.signal),
     });
+  }
+
+  #noteMember(api: string, request: Part, { clientId, signal }: RequestContext): void {
+    const { groups, readers } = this.options;
+    const { groupId, memberId, memberEpoch } = request as { groupId: string; memberId?: string; memberEpoch?: number };
+    const isHeartbeat = api.endsWith("GroupHeartbeat");
+    if (api === "SyncGroup" || (isHeartbeat && memberEpoch === 0)) readers.joined(clientId ?? "");
+    if (api === "LeaveGroup" || (isHeartbeat && memberEpoch! < 0)) {
+      groups.leaving(
+        groupId,
+        memberId ? [memberId] : (request.members as Part[] ?? []).map((one) => `${one.memberId}`),
+      );
+    } else if (memberId) groups.heard(memberId, signal);
   }
 
   #placesOf(api: string, request: Part, { connectionState }: RequestContext, { topics }: Broker): Place[] | null {

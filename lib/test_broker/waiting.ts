@@ -20,7 +20,9 @@ export async function waitFor(
     const left = await obstacles();
     if (left.length === 0) return;
     if (waitedMs >= timeoutMs) {
-      const lines = left.length > MAX_SHOWN ? [...left.slice(0, MAX_SHOWN), `and ${left.length - MAX_SHOWN} more`] : left;
+      const lines = left.length > MAX_SHOWN
+        ? [...left.slice(0, MAX_SHOWN), `and ${left.length - MAX_SHOWN} more`]
+        : left;
       throw new Error([`timed out after ${timeoutMs} ms waiting ${what}:`, ...lines].join("\n  "));
     }
     await sleep(systemClock, Math.min(waitedMs / 20, MAX_INTERVAL_MS));

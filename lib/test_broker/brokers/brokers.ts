@@ -123,7 +123,14 @@ export class Brokers {
         const machine = new Machine(this.#clock, this.#locks);
         this.#machines.add(machine);
         const ports = this.#ports.get(nodeId);
-        const broker = await TestBroker.start({ nodeId, settings, ports, machine, hooks, logger: logger.with({ nodeId }) });
+        const broker = await TestBroker.start({
+          nodeId,
+          settings,
+          ports,
+          machine,
+          hooks,
+          logger: logger.with({ nodeId }),
+        });
         this.#running.set(nodeId, broker);
         this.#ports.set(nodeId, broker.ports);
       }),
@@ -155,14 +162,23 @@ export class Brokers {
 
   async createTopic({ name, partitions: numPartitions = -1, config }: Params<"createTopic">): Promise<void> {
     const configs = Object.entries(config).map(([name, value]) => ({ name, value: withoutUnit(name, `${value}`) }));
-    const outcome = await createTopic(this.any, { name, numPartitions, replicationFactor: -1, assignments: [], configs });
+    const outcome = await createTopic(this.any, {
+      name,
+      numPartitions,
+      replicationFactor: -1,
+      assignments: [],
+      configs,
+    });
     if (isRefusal(outcome)) throw new Error(`topic ${name}: ${outcome.message}`);
     await this.#until(`topic ${name}`, ({ topics, cluster }) => !!topics.get(name) && !!cluster.leadershipOf(name, 0));
   }
 
   /** Returns none for a topic that does not exist. */
   partitionsOf(topic: string): TopicPartition[] {
-    return Array.from({ length: this.any.topics.get(topic)?.partitionCount ?? 0 }, (_, partition) => ({ topic, partition }));
+    return Array.from(
+      { length: this.any.topics.get(topic)?.partitionCount ?? 0 },
+      (_, partition) => ({ topic, partition }),
+    );
   }
 
   /** Returns a partition's log, or else why it cannot be used at the moment. */
@@ -254,6 +270,8 @@ export class Brokers {
 
   /** Waits until the condition holds on all running brokers. */
   async #until(what: string, condition: (broker: Broker) => boolean): Promise<void> {
-    if (!await until(systemClock, () => this.all.every(condition), WAITING)) throw new Error(`timed out waiting for ${what}`);
+    if (!await until(systemClock, () => this.all.every(condition), WAITING)) {
+      throw new Error(`timed out waiting for ${what}`);
+    }
   }
 }

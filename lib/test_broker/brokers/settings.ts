@@ -56,7 +56,9 @@ export class ClusterSettings {
     if (!this.#needsCertificate) return this.resolve(this.#given, nodeId, dataFolder);
     const { issueCertificate } = await import("../../security/tls/issuing.ts");
     const validity = { nowMs: systemClock.wallMs(), days: CERTIFICATE_DAYS };
-    keys ??= Promise.all(["kaas test CA", "broker"].map((commonName) => issueCertificate({ commonName, issuer: null, ...validity })))
+    keys ??= Promise.all(
+      ["kaas test CA", "broker"].map((commonName) => issueCertificate({ commonName, issuer: null, ...validity })),
+    )
       .then(([ca, { key }]) => ({ ca, key }));
     const { ca: issuer, key } = await keys;
     const { config, registry } = this.resolve({ ...this.#given, "ssl.keystore.key": key }, nodeId, dataFolder);
@@ -70,7 +72,10 @@ export class ClusterSettings {
 }
 
 /** @throws {Error} */
-function aclOf({ principal, operation, prefixed, deny, cluster, ...names }: Params<"start">["acls"][number], at: number): Acl {
+function aclOf(
+  { principal, operation, prefixed, deny, cluster, ...names }: Params<"start">["acls"][number],
+  at: number,
+): Acl {
   const resources = Object.entries({ ...names, ...cluster && { cluster: CLUSTER } });
   if (resources.length !== 1) throw new Error(`acls[${at}]: give one of topic, group, transactionalId and cluster`);
   const [[type, name]] = resources as [Acl["type"], string][];

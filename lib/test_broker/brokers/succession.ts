@@ -47,7 +47,11 @@ export class SchemaRanges {
     if (this.isUsed) this.#range++;
     this.isUsed = false;
     for (const context of this.#range > 0 ? this.#contexts : []) {
-      await registry.call("PUT", restPath`/contexts/${context}/kaas/highest-id/${this.#range * SCHEMA_IDS_PER_RANGE}`, {});
+      await registry.call(
+        "PUT",
+        restPath`/contexts/${context}/kaas/highest-id/${this.#range * SCHEMA_IDS_PER_RANGE}`,
+        {},
+      );
     }
   }
 }

@@ -38,10 +38,13 @@ interface Presence {
   graceEndMs: number;
   /** How far the clock has skipped since it has gone. */
   skippedMs: number;
+  readonly hasLeft?: true;
 }
 
 /** Longer than a client needs to reconnect and send a heartbeat. */
 const GRACE_MS = 15_000;
+/** Longer than a service needs to restart its consumer, as many do after an error. */
+const RESTART_MS = 5000;
 const FAILOVER_MS = 60_000;
 
 export class Groups {
@@ -49,6 +52,8 @@ export class Groups {
   readonly #presences = new Map<string, Presence>();
   /** The groups as they were when they lost their members. */
   readonly #expected = new Map<string, LiveGroup>();
+  /** Until when a member that leaves may do so because of a failure. */
+  #troubleEndMs = 0;
 
   constructor(private readonly brokers: () => Brokers) {}
 
@@ -59,8 +64,31 @@ export class Groups {
     this.#presences.set(memberId, { signals: [...signals.filter(isOpen), signal], graceEndMs: 0, skippedMs: 0 });
   }
 
+  /** Notes that the test has made something fail. */
+  troubled(): void {
+    this.#troubleEndMs = systemClock.monotonicMs() + GRACE_MS;
+  }
+
+  /** Must be called before members leave. After a failure, the last one is expected back for a while. */
+  leaving(groupId: string, memberIds: readonly string[]): void {
+    const nowMs = systemClock.monotonicMs();
+    const graceEndMs = nowMs < this.#troubleEndMs ? nowMs + RESTART_MS : 0;
+    const group = graceEndMs > 0 ? this.list().find((one) => one.groupId === groupId) : undefined;
+    if (group?.members.length === 1) this.expect(group);
+    for (const memberId of memberIds) {
+      this.#presences.set(memberId, { signals: [], graceEndMs, skippedMs: 0, hasLeft: true });
+    }
+  }
+
+  /** Stops expecting the members that have left. */
+  endTest(): void {
+    this.#troubleEndMs = 0;
+    for (const presence of this.#presences.values()) if (presence.hasLeft) presence.graceEndMs = 0;
+  }
+
   /** Must be called before the test closes connections, one or all, since that says nothing about their clients. */
   cutOff(signal?: AbortSignal): void {
+    this.troubled();
     for (const presence of this.#presences.values()) {
       const isMeant = presence.signals.some((one) => isOpen(one) && one === (signal ?? one));
       if (isMeant) presence.graceEndMs = systemClock.monotonicMs() + GRACE_MS;
@@ -87,7 +115,9 @@ export class Groups {
 
   list(): LiveGroup[] {
     const live = this.brokers().all.flatMap((broker) =>
-      [...broker.groups.owned.values()].filter(({ availability }) => availability === ErrorCode.NONE).flatMap((coordinator) =>
+      [...broker.groups.owned.values()].filter(({ availability }) => availability === ErrorCode.NONE).flatMap((
+        coordinator,
+      ) =>
         coordinator.list().flatMap(({ groupId }) => {
           const group = coordinator.withMembers(groupId);
           return group ? viewOf(group, [...coordinator.topicsReadBy(groupId) ?? []], broker) : [];
@@ -113,10 +143,9 @@ export class Groups {
   }
 
   async evict(group: LiveGroup, members: readonly LiveMember[]): Promise<void> {
-    if (members.length === 0) return;
     const coordinator = this.homeOf(group.groupId)?.coordinator;
     const evictions = members.map(({ memberId }) => coordinator?.evict(group.groupId, memberId));
-    if (members.length === group.members.length) this.expect(group);
+    if (members.length > 0 && members.length === group.members.length) this.expect(group);
     await Promise.all(evictions);
   }
 
@@ -135,7 +164,9 @@ export class Groups {
       await this.evict(group, group.members.filter((member) => !this.isConnected(member) && isOver(member)));
     }
     if (this.unknown.length > 0) return;
-    const known = new Set([...groups, ...this.#expected.values()].flatMap(({ members }) => members.map((one) => one.memberId)));
+    const known = new Set(
+      [...groups, ...this.#expected.values()].flatMap(({ members }) => members.map((one) => one.memberId)),
+    );
     for (const memberId of this.#presences.keys()) if (!known.has(memberId)) this.#presences.delete(memberId);
   }
 }

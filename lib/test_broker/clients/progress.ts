@@ -39,8 +39,12 @@ export class Progress {
     await waitFor("for an assignment", timeoutMs, async () => {
       if (groups.unknown.length > 0) return groups.unknown;
       const all = groups.list();
-      chosen = all.filter(({ groupId, topics }) => (group ?? groupId) === groupId && (!topic || topics.includes(topic)));
-      const obstacles = chosen.length === 0 ? [noGroup(wanted, all)] : chosen.flatMap((one) => this.#unassigned(one, topic));
+      chosen = all.filter(({ groupId, topics }) =>
+        (group ?? groupId) === groupId && (!topic || topics.includes(topic))
+      );
+      const obstacles = chosen.length === 0
+        ? [noGroup(wanted, all)]
+        : chosen.flatMap((one) => this.#unassigned(one, topic));
       const count = chosen.reduce((sum, one) => sum + one.members.length, 0);
       if (obstacles.length === 0 && count < members) obstacles.push(`only ${count} of ${members} members have joined`);
       const now = obstacles.length > 0 ? "" : JSON.stringify(chosen.map(assignmentsOf));
@@ -74,7 +78,6 @@ export class Progress {
   async behind(group: LiveGroup): Promise<string[]> {
     const { brokers, readers } = this.options;
     const { groupId, members, topics } = group;
-    if (members.length === 0) return [notBack(groupId)];
     const partitions = topics.flatMap((topic) => brokers.partitionsOf(topic));
     const offsets = await this.#offsetsOf(group, partitions);
     const owners = new Map(members.flatMap((member) => member.partitions.map((one) => [partitionKey(one), member])));
@@ -90,9 +93,11 @@ export class Progress {
       if (log.lastStableOffset === endOffset && !await this.#hasRecord(partition, offset, endOffset)) return [];
       const committed = offsets[at] === undefined ? "nothing" : `offset ${offsets[at]}`;
       const who = owner === undefined
-        ? "no member has it"
+        ? members.length > 0 ? "no member has it" : notBack(groupId)
         : `${owner.clientId} has it${this.options.groups.isConnected(owner) ? "" : ", but has closed its connection"}`;
-      return `group ${groupId} has committed ${committed} in ${partitionKey(partition)}, which ends at ${endOffset}; ${who}`;
+      return `group ${groupId} has committed ${committed} in ${
+        partitionKey(partition)
+      }, which ends at ${endOffset}; ${who}`;
     }));
     return lines.flat();
   }
@@ -137,15 +142,22 @@ export class Progress {
   async #withoutOffset(groups: readonly LiveGroup[], only: string | undefined) {
     const found = groups.map(async (group) => {
       const { groupId, isShare, members } = group;
-      const assigned = members.flatMap(({ clientId, partitions }) => partitions.map((one) => ({ ...one, groupId, isShare, clientId })))
-        .filter(({ topic, partition }) => (only ?? topic) === topic && partition < this.options.brokers.partitionsOf(topic).length);
+      const assigned = members.flatMap(({ clientId, partitions }) =>
+        partitions.map((one) => ({ ...one, groupId, isShare, clientId }))
+      )
+        .filter(({ topic, partition }) =>
+          (only ?? topic) === topic && partition < this.options.brokers.partitionsOf(topic).length
+        );
       const offsets = await this.#offsetsOf(group, assigned);
       return assigned.filter((_, at) => offsets[at] === undefined);
     });
     return (await Promise.all(found)).flat();
   }
 
-  async #offsetsOf({ groupId, isShare }: LiveGroup, partitions: readonly TopicPartition[]): Promise<(number | undefined)[]> {
+  async #offsetsOf(
+    { groupId, isShare }: LiveGroup,
+    partitions: readonly TopicPartition[],
+  ): Promise<(number | undefined)[]> {
     const home = this.options.groups.homeOf(groupId);
     const committed = home?.coordinator.offsetsOf(groupId);
     const offsets: (Int64 | undefined)[] = isShare && home
@@ -177,5 +189,7 @@ function notBack(groupId: string): string {
 
 function noGroup({ group, topic }: Params<"waitForAssignment">, all: readonly LiveGroup[]): string {
   const others = all.map(({ groupId, topics }) => `; group ${groupId} reads ${topics.join(", ") || "nothing"}`);
-  return `no member has joined ${group ? `group ${group}` : "a group"}${topic ? ` to read ${topic}` : ""}${others.join("")}`;
+  return `no member has joined ${group ? `group ${group}` : "a group"}${topic ? ` to read ${topic}` : ""}${
+    others.join("")
+  }`;
 }

@@ -5,7 +5,7 @@ import { CONNECTION_CLOSING, type ConnectionState, type RequestContext } from ".
 import { partitionKey } from "../../partition_state.ts";
 import type { fetchRequest } from "../../protocol/messages/fetch.ts";
 import type { ValueOf } from "../../protocol/schema.ts";
-import { topicOf, type TopicNames } from "../messages.ts";
+import { type TopicNames, topicOf } from "../messages.ts";
 
 export type FetchRequest = ValueOf<typeof fetchRequest>;
 type FetchTopic = FetchRequest["topics"][number];
@@ -28,6 +28,8 @@ export class Readers {
   readonly #floors = new Map<string, number>();
   /** By client ID and partition: the lowest offset that was fetched in the present test. */
   readonly #beginnings = new Map<string, number>();
+  /** By client ID: the number of the latest fetch before it joined a group. */
+  readonly #joins = new Map<string, number>();
 
   /** Notes a fetch. Returns what to handle in its place, and all partitions that it is about. */
   fetching(request: FetchRequest, context: RequestContext, topics: TopicNames) {
@@ -42,7 +44,11 @@ export class Readers {
       if (topic === undefined) continue;
       for (const one of named.partitions) {
         const { partition } = one;
-        partitions.set(partitionKey({ topic, partition }), { topic, partition, named: { ...named, partitions: [one] } });
+        partitions.set(partitionKey({ topic, partition }), {
+          topic,
+          partition,
+          named: { ...named, partitions: [one] },
+        });
       }
     }
     // A consumer whose next records were cleared would reset its position, and at `latest` skip those of the next test.
@@ -62,7 +68,11 @@ export class Readers {
       throttle: { value: (ms: number) => context.throttle(ms) },
     });
     // Where a request names a partition twice, the last entry counts.
-    return { request: { ...request, topics: [...request.topics, ...raised] }, context: hurriable, places: [...partitions.values()] };
+    return {
+      request: { ...request, topics: [...request.topics, ...raised] },
+      context: hurriable,
+      places: [...partitions.values()],
+    };
   }
 
   /** Answers the fetches that wait for records, so that their consumers send new ones. Returns a mark of this moment. */
@@ -78,8 +88,13 @@ export class Readers {
       .filter((reader) => reader.clientId === clientId && reader.latest > mark && reader.partitions.has(key)).length;
   }
 
-  /** Returns where a client has begun to read a partition, if it has. */
+  joined(clientId: string): void {
+    this.#joins.set(clientId, this.#count);
+  }
+
+  /** Returns where a member has begun to read a partition, if it has. */
   beginningOf(clientId: string, partition: TopicPartition): number | undefined {
+    if (this.countSince(this.#joins.get(clientId) ?? 0, clientId, partition) === 0) return undefined;
     return this.#beginnings.get(`${clientId} ${partitionKey(partition)}`);
   }
 
@@ -95,12 +110,18 @@ export class Readers {
 
   beginTest(): void {
     this.#beginnings.clear();
+    this.#joins.clear();
   }
 
   #readerOf({ connectionState, clientId, signal }: RequestContext): Reader {
     const known = this.#readers.get(connectionState);
     if (known !== undefined) return known;
-    const reader: Reader = { clientId: clientId ?? "", partitions: new Map(), latest: 0, waiting: new AbortController() };
+    const reader: Reader = {
+      clientId: clientId ?? "",
+      partitions: new Map(),
+      latest: 0,
+      waiting: new AbortController(),
+    };
     if (!signal.aborted) this.#readers.set(connectionState, reader);
     signal.addEventListener("abort", () => {
       this.#readers.delete(connectionState);

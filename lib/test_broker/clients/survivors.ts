@@ -39,11 +39,17 @@ export class Survivors {
 
   adjusted(reply: Reply<Part>, { api, clientId, groups }: RequestSummary, request: Part): Reply<Part> {
     if (HEARTBEAT.test(api) && request.memberEpoch !== 0) {
-      return changedReply(reply, (response) =>
-        response?.errorCode === ErrorCode.GROUP_ID_NOT_FOUND ? { ...response, errorCode: ErrorCode.UNKNOWN_MEMBER_ID } : response);
+      return changedReply(
+        reply,
+        (response) =>
+          response?.errorCode === ErrorCode.GROUP_ID_NOT_FOUND
+            ? { ...response, errorCode: ErrorCode.UNKNOWN_MEMBER_ID }
+            : response,
+      );
     }
     if (api === "OffsetFetch" && groups.length === 1 && this.#isSurvivor(groups[0], clientId)) {
-      const fromStart = (part: Part) => part.committedOffset === -1 && !part.errorCode ? { ...part, committedOffset: 0 } : part;
+      const fromStart = (part: Part) =>
+        part.committedOffset === -1 && !part.errorCode ? { ...part, committedOffset: 0 } : part;
       return changedReply(reply, (response) => withPartitions(response!, fromStart));
     }
     if (api !== "Fetch" || !this.#isAway(clientId)) return reply;

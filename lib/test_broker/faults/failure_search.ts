@@ -81,7 +81,8 @@ export class FailureSearch {
     if (rule === null) return ["The test fails even without a failure. Its last requests:", ...requests].join("\n");
     const run = `failure ${this.#tried} of ${this.#failures.length}`;
     if (rule.fired === 0) {
-      const text = `The test fails before ${run} has happened. Does each run reset the service's state? Its last requests:`;
+      const text =
+        `The test fails before ${run} has happened. Does each run reset the service's state? Its last requests:`;
       return [text, ...requests].join("\n");
     }
     return [

@@ -164,7 +164,13 @@ function failed(response: Part, fault: Fault, topics: TopicNames): Part {
 /** The response in a fetch session leaves out a partition in which nothing has happened. */
 function withFetchError(response: Part, { topic, partition }: Place, errorCode: number, topics: TopicNames): Part {
   const offsets = { highWatermark: -1, lastStableOffset: -1, logStartOffset: -1 };
-  const part = { partitionIndex: partition, errorCode, ...offsets, abortedTransactions: null, records: new Uint8Array() };
+  const part = {
+    partitionIndex: partition,
+    errorCode,
+    ...offsets,
+    abortedTransactions: null,
+    records: new Uint8Array(),
+  };
   const added = { topic, topicId: topics.get(topic)?.topicId, partitions: [part] };
   return { ...response, responses: [...response.responses as Part[], added] };
 }

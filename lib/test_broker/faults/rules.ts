@@ -72,7 +72,9 @@ export class Rules {
     const { api, error, applied, delayMs, loseResponse, evict, status } = fault;
     this.#checkSelectors(fault);
     if ((error ?? evict ?? status) === undefined && !delayMs && !loseResponse) {
-      throw new Error(api === REGISTRY ? "give status, delayMs or loseResponse" : "give error, delayMs, loseResponse or evict");
+      throw new Error(
+        api === REGISTRY ? "give status, delayMs or loseResponse" : "give error, delayMs, loseResponse or evict",
+      );
     }
     if (error !== undefined && api === undefined) throw new Error("an error needs an api, such as Produce");
     if (api === REGISTRY && (error ?? evict) !== undefined) {
@@ -149,14 +151,18 @@ export class Rules {
 
   #checkSelectors({ api, topic, partition, group }: Params<"hold">): void {
     const never = (why: string) => new Error(`the fault would never match, since ${why}`);
-    if (topic !== undefined && !/^[\w.-]+$/.test(topic)) throw never(`${JSON.stringify(topic)} is not the name of a topic`);
+    if (topic !== undefined && !/^[\w.-]+$/.test(topic)) {
+      throw never(`${JSON.stringify(topic)} is not the name of a topic`);
+    }
     if (partition !== undefined && topic === undefined) throw new Error("a partition needs a topic");
     if (api === undefined) return;
     const fields = this.#apis.get(api);
     if (fields === undefined) {
       throw new Error(`unknown api ${api}, expected one of ${[...this.#apis.keys()].sort().join(", ")}`);
     }
-    for (const [name, value, apis] of [["topic", topic, TOPIC_APIS], ["partition", partition, PARTITION_APIS]] as const) {
+    for (
+      const [name, value, apis] of [["topic", topic, TOPIC_APIS], ["partition", partition, PARTITION_APIS]] as const
+    ) {
       if (value === undefined || apis.includes(api)) continue;
       throw never(`${api} is not handled by ${name}: leave ${name} out, or use one of ${apis.join(", ")}`);
     }

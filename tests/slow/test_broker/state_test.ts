@@ -149,7 +149,10 @@ Deno.test("A wrong option, fixture or call gets an error that names it", async (
   await using kaas = spawnTestBroker();
   const refuses = (method, params, message) => assert.rejects(kaas.call(method, params), message);
   assert.match((await kaas.send("{")).error, /JSON/);
-  assert.deepEqual(await kaas.send('{"id":"x","method":"reset"}', "x"), { id: "x", error: "the first call must be start" });
+  assert.deepEqual(await kaas.send('{"id":"x","method":"reset"}', "x"), {
+    id: "x",
+    error: "the first call must be start",
+  });
   await refuses("begin", {}, /unknown method begin, expected one of start/);
   await refuses("start", { broker: 2 }, /unknown option broker, expected { brokers/);
   await refuses("start", { brokers: 0 }, /brokers: must be a positive integer/);
