@@ -30,7 +30,7 @@ export class Clearing {
   constructor(private readonly options: ClearingOptions) {}
 
   async run(): Promise<void> {
-    const { brokers, groups, readers } = this.options;
+    const { brokers, groups, progress } = this.options;
     await brokers.start(brokers.nodeIds);
     await brokers.rewindClock();
     await groups.untilKnown();
@@ -41,7 +41,7 @@ export class Clearing {
     // A partition or a group that moves meanwhile is tried again.
     await waitFor("to remove the records", TIMEOUT_MS, () => this.#removeRecords());
     await waitFor("to move the offsets", TIMEOUT_MS, () => this.#moveOffsets());
-    readers.beginTest();
+    progress.beginTest();
   }
 
   /** What a service does with the records that it has fetched would otherwise show in the next test. */

@@ -10,6 +10,8 @@ export type Part = Readonly<Record<string, unknown>>;
 export interface Place {
   readonly topic: string;
   readonly partition?: number | undefined;
+  /** In a commit. */
+  readonly offset?: unknown;
 }
 
 /** What a client's request is about. */
@@ -67,8 +69,9 @@ export function placesIn(part: Part, topics: TopicNames): Place[] | null {
   if (part.topics === null) return null;
   const topic = topicOf(part, topics);
   if (topic !== undefined) {
-    const partitions = childrenOf(part).flatMap((child) => partitionOf(child) ?? []);
-    return partitions.length === 0 ? [{ topic }] : partitions.map((partition) => ({ topic, partition }));
+    const partitions = childrenOf(part).filter((child) => partitionOf(child) !== undefined);
+    if (partitions.length === 0) return [{ topic }];
+    return partitions.map((child) => ({ topic, partition: partitionOf(child), offset: child.committedOffset }));
   }
   const below = childrenOf({ ...part, forgottenTopicsData: null }).map((child) => placesIn(child, topics));
   if (below.includes(null)) return null;

@@ -121,7 +121,7 @@ export class TestCluster {
   reset(): Promise<void> {
     return this.#endTest(async () => {
       await this.#survivors.note();
-      this.#readers.beginTest();
+      this.#progress.beginTest();
       await this.#brokers.replace(() => this.#begin());
     });
   }
@@ -213,7 +213,7 @@ export class TestCluster {
   }
 
   async beginSearch(): Promise<void> {
-    const search = new FailureSearch(this.#rules, () => this.#progress.atWork());
+    const search = new FailureSearch(this.#rules, this.#progress);
     await this.#endTest(() => this.#clear(() => this.#search = search));
   }
 

@@ -1,5 +1,6 @@
 /** How far the groups are: whether they read, and whether they have finished. Each answer is a list of what is missing. */
 
+import { systemClock } from "../../base/clock.ts";
 import type { Int64 } from "../../base/int64.ts";
 import type { TopicPartition } from "../../base/topic_partition.ts";
 import { fetchShareStatuses } from "../../broker/shares/share_offsets.ts";
@@ -9,6 +10,7 @@ import { RecordReader } from "../../network/client/record_reader.ts";
 import { partitionKey } from "../../partition_state.ts";
 import type { Brokers } from "../brokers/brokers.ts";
 import type { Params } from "../calls.ts";
+import type { RequestSummary } from "../messages.ts";
 import { waitFor } from "../waiting.ts";
 import type { Groups, LiveGroup } from "./groups.ts";
 import type { Readers } from "./readers.ts";
@@ -27,8 +29,27 @@ export interface Assignment {
   readonly partitions: readonly TopicPartition[];
 }
 
+/** How long a client gets to repeat a commit. */
+const RETRY_MS = 1000;
+
 export class Progress {
+  /** By group and partition: the refused commits that count as done, and from when on. */
+  readonly #excused = new Map<string, { readonly offset: number; readonly fromMs: number }>();
+
   constructor(private readonly options: ProgressOptions) {}
+
+  /** Some clients repeat a refused commit only after their next record, which is no fault of the service. */
+  excuse({ groups: [groupId], places }: RequestSummary): void {
+    const fromMs = systemClock.monotonicMs() + RETRY_MS;
+    for (const { topic, partition, offset } of places!) {
+      this.#excused.set(`${groupId} ${topic}/${partition}`, { offset: Number(offset), fromMs });
+    }
+  }
+
+  beginTest(): void {
+    this.#excused.clear();
+    this.options.readers.beginTest();
+  }
 
   /** Waits until a record that is sent next will be read. */
   async assignments(wanted: Params<"waitForAssignment">): Promise<Assignment[]> {
@@ -87,7 +108,9 @@ export class Progress {
       const owner = owners.get(partitionKey(partition));
       // A member that has begun at the end has nothing to commit.
       const position = offsets[at] ?? (owner && readers.beginningOf(owner.clientId, partition)) ?? 0;
-      const offset = Math.max(position, log.logStartOffset);
+      const excused = this.#excused.get(`${groupId} ${partitionKey(partition)}`);
+      const done = excused && excused.fromMs <= systemClock.monotonicMs() ? excused.offset : 0;
+      const offset = Math.max(position, done, log.logStartOffset);
       const endOffset = log.logEndOffset;
       if (offset >= endOffset) return [];
       if (log.lastStableOffset === endOffset && !await this.#hasRecord(partition, offset, endOffset)) return [];

@@ -22,6 +22,13 @@ const TELLING = ["AddOffsetsToTxn", "InitProducerId", "JoinGroup", "LeaveGroup",
 const SHOWN_BEFORE = 20;
 const SHOWN_AFTER = 10;
 
+interface GroupProgress {
+  /** Returns the groups that have records to commit. */
+  atWork(): readonly string[];
+  /** Lets a refused commit count as done, unless the client reacts. */
+  excuse(commit: RequestSummary): void;
+}
+
 export class FailureSearch {
   readonly #failures: Fault[] = [];
   /** How often each step has come in the first run. */
@@ -34,8 +41,7 @@ export class FailureSearch {
   #requests: string[] = [];
   #linesAfter = 0;
 
-  /** @param groupsAtWork returns the groups that have records to commit */
-  constructor(private readonly rules: Rules, private readonly groupsAtWork: () => readonly string[]) {}
+  constructor(private readonly rules: Rules, private readonly groups: GroupProgress) {}
 
   observe(request: RequestSummary, hits: readonly Rule[]): void {
     const isStep = Object.hasOwn(REFUSALS, request.api);
@@ -43,6 +49,7 @@ export class FailureSearch {
     if (!isStep && !TELLING.includes(request.api)) return;
     const isHit = this.#rule !== null && hits.includes(this.#rule);
     this.#hasFired ||= isHit;
+    if (isHit && request.api === "OffsetCommit" && this.#rule!.fault.error) this.groups.excuse(request);
     if (this.#rule?.fired && !isHit && ++this.#linesAfter > SHOWN_AFTER) return;
     if (!this.#rule?.fired && this.#requests.length === SHOWN_BEFORE) this.#requests.shift();
     this.#requests.push(`${isHit ? ">" : " "} ${describeRequest(request)}`);
@@ -101,7 +108,7 @@ export class FailureSearch {
       const nth = (this.#counts.get(key) ?? 0) + 1;
       this.#counts.set(key, nth);
       const step = { api, ...topic && { topic }, ...group && { group }, nth };
-      const evictions = (group ? [group] : this.groupsAtWork()).map((evict) => ({ ...step, evict }));
+      const evictions = (group ? [group] : this.groups.atWork()).map((evict) => ({ ...step, evict }));
       this.#failures.push({ ...step, error: REFUSALS[api] }, { ...step, loseResponse: true }, ...evictions);
     }
   }
