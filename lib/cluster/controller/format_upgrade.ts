@@ -100,8 +100,7 @@ export async function raiseFormat(volume: Volume, format: number): Promise<void>
  * @throws {OlderVersionError} @throws {DiskError}
  */
 export async function refuseOlderReleases(volume: Volume, brokers: LeaseWatch<LeaseRecord>): Promise<void> {
-  const isOlder = ({ version = FIRST_OF_FORMAT_4 }: LeaseRecord) =>
-    version.localeCompare(OLDEST_PEER, "en", { numeric: true }) < 0;
+  const isOlder = ({ version = FIRST_OF_FORMAT_4 }: LeaseRecord) => sortable(version) < sortable(OLDEST_PEER);
   await brokers.observe();
   if (brokers.observations().some(({ record }) => isOlder(record))) {
     await awaitOlderSessions(volume, [brokers], isOlder);
@@ -127,4 +126,9 @@ async function awaitOlderSessions(
     }
     await sleep(clock, Math.min(...watches.map((watch) => watch.pollIntervalMs())));
   }
+}
+
+/** `localeCompare` could compare numbers too, but loading its collation would delay each start. */
+function sortable(version: string): string {
+  return version.replace(/\d+/g, (digits) => digits.padStart(6, "0"));
 }

@@ -1,8 +1,8 @@
 /** The brokers of one cluster, all in this process: their folder, ports and clock, and which of them run. */
 
 import { cpSync } from "node:fs";
-import { rm } from "node:fs/promises";
 import type { RunningEndpoint } from "../../admin/http/endpoint.ts";
+import { retry } from "../../base/async/retry.ts";
 import { settleAll } from "../../base/async/settle_all.ts";
 import { systemClock, until } from "../../base/clock.ts";
 import { errorName, isRefusal } from "../../base/errors.ts";
@@ -14,6 +14,7 @@ import { createTopic } from "../../broker/handlers/shared/topic_creation.ts";
 import { replicasOf } from "../../broker/partitions/leadership/assignment_view.ts";
 import type { Acl } from "../../security/authorization/acl.ts";
 import type { PartitionLog } from "../../storage/partition_log.ts";
+import { ignoreNotFound } from "../../volume/disk/disk.ts";
 import { realDisk } from "../../volume/disk/real_disk.ts";
 import type { Params } from "../calls.ts";
 import { type LockHolders, Machine } from "./machine.ts";
@@ -22,7 +23,6 @@ import { succeedCluster } from "./succession.ts";
 import { type BrokerSettings, type Hooks, TestBroker } from "./test_broker.ts";
 
 const WAITING = { intervalMs: 1, timeoutMs: 60_000 };
-const REMOVAL = { recursive: true, force: true, maxRetries: 5 };
 
 export interface BrokersOptions {
   readonly count: number;
@@ -94,12 +94,12 @@ export class Brokers {
     const old = `${this.dataFolder}-old`;
     await realDisk.rename(this.dataFolder, old);
     const { disk } = new Machine(this.#clock, this.#locks);
-    await settleAll([rm(old, REMOVAL), succeedCluster(disk, this.dataFolder, ++this.#replacements).then(begin)]);
+    await settleAll([removeFolder(old), succeedCluster(disk, this.dataFolder, ++this.#replacements).then(begin)]);
   }
 
   async remove(): Promise<void> {
     await this.#switchOff();
-    await rm(this.dataFolder, REMOVAL);
+    await removeFolder(this.dataFolder);
   }
 
   /** Copies the data into a folder that stays. The brokers stop for that, so that the copy is whole. */
@@ -274,4 +274,10 @@ export class Brokers {
       throw new Error(`timed out waiting for ${what}`);
     }
   }
+}
+
+/** On Windows, a virus scanner may have a file open for a moment. */
+function removeFolder(path: string): Promise<void> {
+  const remove = () => realDisk.remove(path, { recursive: true }).catch(ignoreNotFound);
+  return retry(systemClock, remove, { backoff: { minMs: 50, maxMs: 200 }, timeoutMs: 2000, isRetriable: () => true });
 }

@@ -7,7 +7,7 @@
 import { type Clock, systemClock, systemRandom, type Timer } from "../../base/clock.ts";
 import type { Disk, FileHandle } from "../../volume/disk/disk.ts";
 import type { MachineLocks } from "../../volume/disk/machine.ts";
-import { realDisk } from "../../volume/disk/real_disk.ts";
+import { scratchDisk } from "./scratch_disk.ts";
 import type { SkippingClock } from "./skipping_clock.ts";
 
 /** The machine that last took each lock, by path. */
@@ -27,16 +27,14 @@ export class Machine {
   constructor(skipping: SkippingClock, holders: LockHolders) {
     this.clock = this.#clockOn({ ...systemClock, wallMs: skipping.wallMs });
     this.coordinatorClock = this.#clockOn(skipping);
-    // Nothing is made durable, since the folder goes with the process.
-    const sync = () => Promise.resolve();
     const open: Disk["open"] = async (...args) => {
-      const handle = await realDisk.open(...args);
+      const handle = await scratchDisk.open(...args);
       this.#handles.add(handle);
       const close = () => handle.close().then(() => void this.#handles.delete(handle));
-      return this.#switched(handle, { sync, close });
+      return this.#switched(handle, { close });
     };
-    const writerId = systemRandom.uuid().replaceAll("-", "").slice(0, realDisk.writerId.length);
-    this.disk = this.#switched(realDisk, { writerId, open, syncFolder: sync });
+    const writerId = systemRandom.uuid().replaceAll("-", "").slice(0, scratchDisk.writerId.length);
+    this.disk = this.#switched(scratchDisk, { writerId, open });
     this.locks = {
       lockForLife: (path) => Promise.resolve(holders.get(path)?.isOn ? "held" : holders.set(path, this) && "locked"),
       isLockFree: (path) => Promise.resolve(holders.get(path)?.isOn === false),

@@ -9,7 +9,7 @@
 import type { Overload } from "../../base/overload.ts";
 import { FsFileDescriptor } from "./descriptor.ts";
 import type { Disk } from "./disk.ts";
-import { createOptions, RealFileHandle } from "./real_disk.ts";
+import { openOptions, RealFileHandle } from "./real_disk.ts";
 import { asDiskError } from "./system_errors.ts";
 
 /** @param disk the local file system, for all calls that do not block */
@@ -22,7 +22,7 @@ export function blockingDisk(disk: Disk, overload: Overload): Disk {
     ...disk,
     async open(path, mode, hints) {
       if (mode !== "create" || !overload.shouldBlock) return await disk.open(path, mode, hints);
-      const file = await block("open", path, () => Deno.openSync(path, createOptions(path, mode)));
+      const file = await block("open", path, () => Deno.openSync(path, openOptions(path, mode)));
       return new RealFileHandle(hints?.finalPath ?? path, new BlockingDescriptor(file, overload));
     },
     readFile: (path) => overload.shouldBlock ? block("read", path, () => Deno.readFileSync(path)) : disk.readFile(path),

@@ -122,13 +122,13 @@ async function openExisting(
 async function create(path: string, mode: "create" | "create-private"): Promise<Deno.FsFile> {
   // Look the path up on an I/O thread first, as `lookUp` does. Unlike a stat, `exists` does not throw for a new name.
   await new Promise((resolve) => exists(path, resolve));
-  const file = await Deno.open(path, createOptions(path, mode));
+  const file = await Deno.open(path, openOptions(path, mode));
   if (owner) await stopOnFailure({ stop: () => file.close() }, () => owner!.adopt(path));
   return file;
 }
 
-/** Returns the options with which to open a new file. */
-export function createOptions(path: string, mode: "create" | "create-private"): Deno.OpenOptions {
+/** Returns the options with which to open a file on a local file system, or a new file on any. */
+export function openOptions(path: string, mode: OpenMode): Deno.OpenOptions {
   return mode === "create" && isTemporaryName(basename(path)) ? TEMPORARY : OPEN_OPTIONS[mode];
 }
 

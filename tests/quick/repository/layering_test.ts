@@ -126,7 +126,7 @@ const packages: Record<string, readonly string[]> = {
   ],
   "node:events": ["lib/network", "lib/security/tls"],
   "node:fs": ["cli", "lib/test_broker", "lib/volume/disk"],
-  "node:fs/promises": ["lib/test_broker", "lib/volume/disk"],
+  "node:fs/promises": ["lib/volume/disk"],
   "zod/v4/core": ["lib/test_broker"],
   "node:http": ["lib/base/observability"],
   "node:https": ["lib/kubernetes"],
@@ -155,7 +155,7 @@ const machineFiles = [
   /^lib\/kubernetes\//,
   /^lib\/storage\/remote\/s3_store\.ts$/,
   /^lib\/admin\/(operations|console)\//,
-  /^lib\/test_broker\/brokers\/(brokers|settings)\.ts$/,
+  /^lib\/test_broker\/brokers\/(brokers|scratch_disk|settings)\.ts$/,
   /^cli\//,
 ];
 const machineUse =
