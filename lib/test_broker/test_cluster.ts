@@ -51,7 +51,7 @@ export class TestCluster {
   readonly #client: OwnClient;
   readonly #groups = new Groups(() => this.#brokers);
   readonly #readers = new Readers();
-  readonly #survivors = new Survivors(this.#groups);
+  readonly #survivors = new Survivors(this.#groups, this.#readers);
   readonly #schemaRanges = new SchemaRanges();
   readonly #rules: Rules;
   readonly #traffic: Traffic;

@@ -91,7 +91,10 @@ export class Traffic implements Hooks {
       context,
       closing: own.signal,
       topics,
-      handle: async (request) => survivors.adjusted(await handler.handle(request, context), summary, request),
+      async handle(request) {
+        const reply = await handler.handle(survivors.rewound(request, summary, own.connectionState, topics), context);
+        return survivors.adjusted(reply, summary, request);
+      },
       onLoss: () => groups.cutOff(own.signal),
     });
   }

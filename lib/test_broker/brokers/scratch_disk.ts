@@ -48,7 +48,9 @@ export const scratchDisk: Disk = {
   makeFolder: (path, options) =>
     blocking("make folder", path, () => Deno.mkdirSync(path, { recursive: options?.parents ?? true })),
   // Windows may refuse a rename for a while.
-  rename: Deno.build.os === "windows" ? realDisk.rename : (from, to) => blocking("rename", from, () => Deno.renameSync(from, to)),
+  rename: Deno.build.os === "windows"
+    ? realDisk.rename
+    : (from, to) => blocking("rename", from, () => Deno.renameSync(from, to)),
   syncFolder: () => Promise.resolve(),
 };
 

@@ -88,6 +88,16 @@ export class Readers {
       .filter((reader) => reader.clientId === clientId && reader.latest > mark && reader.partitions.has(key)).length;
   }
 
+  /** Returns where each connection stands in each partition. */
+  positions(): (TopicPartition & { readonly clientId: string; readonly offset: number })[] {
+    return [...this.#readers.values()].flatMap(({ clientId, partitions }) =>
+      Array.from(
+        partitions.values(),
+        ({ topic, partition, named }) => ({ clientId, topic, partition, offset: named.partitions[0].fetchOffset }),
+      )
+    );
+  }
+
   joined(clientId: string): void {
     this.#joins.set(clientId, this.#count);
   }

@@ -46,6 +46,28 @@ Deno.test("Clients that live on", async (t) => {
     }
   });
 
+  await step("a consumer without a group begins again after a reset", {}, async (kaas) => {
+    const fetchAt = async (client, fetchOffset) => {
+      const topics = [{ topic: "orders", partitions: [{ partition: 0, fetchOffset, currentLeaderEpoch: -1 }] }];
+      return (await client.call("Fetch", { replicaId: -1, sessionEpoch: -1, topics }, 11)).responses[0].partitions[0]
+        .errorCode;
+    };
+    const latest = async (client) => {
+      const topics = [{ name: "orders", partitions: [{ timestamp: -1, currentLeaderEpoch: -1 }] }];
+      return (await client.call("ListOffsets", { replicaId: -1, topics })).topics[0].partitions[0].offset;
+    };
+    using before = await connect(kaas);
+    await send(kaas, "orders", "old");
+    await fetchAt(before, 1);
+    await kaas.call("reset");
+    await send(kaas, "orders", "new");
+    using fresh = await connect(kaas);
+    assert.equal(await fetchAt(fresh, await latest(fresh)), ErrorCode.NONE);
+    using after = await connect(kaas);
+    assert.equal(await fetchAt(after, 1), ErrorCode.OFFSET_OUT_OF_RANGE);
+    assert.deepEqual([await latest(after), await fetchAt(after, 1), await latest(after)], [0, ErrorCode.NONE, 1]);
+  });
+
   await step("a consumer that is behind goes on with the next test's records, also in a session", {}, async (kaas) => {
     using member = await join(kaas, "g", "orders");
     const { sessionId } = await member.fetch(0, { sessionEpoch: 0 });
