@@ -46,6 +46,7 @@ export interface Addresses {
 
 export class TestCluster {
   readonly logger: Logger;
+  readonly #stopped = new AbortController();
   readonly #settings: ClusterSettings;
   readonly #brokers: Brokers;
   readonly #client: OwnClient;
@@ -53,6 +54,7 @@ export class TestCluster {
   readonly #readers = new Readers();
   readonly #survivors = new Survivors(this.#groups, this.#readers);
   readonly #schemaRanges = new SchemaRanges();
+  readonly #faults: Faults;
   readonly #rules: Rules;
   readonly #traffic: Traffic;
   readonly #progress: Progress;
@@ -71,7 +73,7 @@ export class TestCluster {
     const logger = this.logger = createLogger({ level: "info", format: "text", clock: systemClock, write });
     const groups = this.#groups;
     const readers = this.#readers;
-    const faults = new Faults({
+    const faults = this.#faults = new Faults({
       logger,
       evict: (group, memberId) => this.#evictFor(group, memberId),
       observe: (request, hits) => {
@@ -99,6 +101,10 @@ export class TestCluster {
     this.#clearing = new Clearing({ brokers, groups, readers, progress: this.#progress });
   }
 
+  get stopped(): AbortSignal {
+    return this.#stopped.signal;
+  }
+
   async start(): Promise<Addresses> {
     const { fixtures, topics } = this.initial;
     if (fixtures !== undefined) {
@@ -111,6 +117,7 @@ export class TestCluster {
   }
 
   stop(): Promise<void> {
+    this.#stopped.abort(new Error("stopped"));
     return this.#endTest(() => this.#brokers.remove());
   }
 
@@ -122,6 +129,7 @@ export class TestCluster {
     return this.#endTest(async () => {
       await this.#survivors.note();
       this.#progress.beginTest();
+      this.#readers.forgetFloors();
       await this.#brokers.replace(() => this.#begin());
     });
   }
@@ -221,7 +229,7 @@ export class TestCluster {
     const search = this.#takeSearch();
     if (!search.endRun()) return null;
     let fault: Fault | undefined;
-    this.#rules.end();
+    this.#faults.end();
     // A running service reads the fixtures at once, so the failure must be in place before.
     await this.#clear(() => {
       this.#search = search;
@@ -289,7 +297,7 @@ export class TestCluster {
   async #endTest(work: () => Promise<void>): Promise<void> {
     const unfired = this.#rules.check();
     this.#search = null;
-    this.#rules.end();
+    this.#faults.end();
     this.#groups.endTest();
     await work();
     if (unfired !== null) throw unfired;

@@ -48,7 +48,12 @@ export class TestClusters implements AsyncDisposable {
     if (method === "stop") return await this.#stop(name);
     const cluster = this.#clusters.get(name);
     if (cluster === undefined) throw new Error("the first call must be start");
-    return await cluster[method](params as never);
+    return await new Promise((resolve, reject) => {
+      const stop = () => reject(cluster.stopped.reason);
+      cluster.stopped.addEventListener("abort", stop);
+      Promise.try(() => cluster[method](params as never) as unknown).then(resolve, reject)
+        .finally(() => cluster.stopped.removeEventListener("abort", stop));
+    });
   }
 
   async #start(name: string, params: Params<"start">): Promise<Addresses> {
@@ -68,8 +73,15 @@ export class TestClusters implements AsyncDisposable {
 
 function parsedOrError(line: string): unknown {
   try {
-    return JSON.parse(line);
+    const json = JSON.parse(line);
+    return json?.method === "produce" ? JSON.parse(line, withDigits) : json;
   } catch (error) {
     return error;
   }
+}
+
+/** Keeps the digits of a number in a record, such as a 64-bit ID. */
+function withDigits(_name: string, value: unknown, context?: { readonly source?: string }): unknown {
+  const isChanged = typeof value === "number" && `${value}` !== context?.source;
+  return isChanged ? Reflect.get(JSON, "rawJSON")(context!.source) : value;
 }

@@ -20,8 +20,9 @@ export interface TrafficOptions {
   readonly schemaRanges: SchemaRanges;
 }
 
-/** Also before they have logged in. */
+/** Until it has logged in, a broker is known only by its client ID. */
 const BROKERS_CLIENT_ID = "kaas";
+const LOGIN_APIS: readonly string[] = ["ApiVersions", "SaslHandshake", "SaslAuthenticate"];
 
 export class Traffic implements Hooks {
   readonly policyFor: Hooks["policyFor"];
@@ -49,7 +50,7 @@ export class Traffic implements Hooks {
       const api = apiName(handler.request);
       this.options.faults.rules.learnApi(api, handler.request.members);
       const handle: AnyHandler["handle"] = (request, context) =>
-        context.principal.isBroker || context.clientId === BROKERS_CLIENT_ID
+        context.principal.isBroker || (context.clientId === BROKERS_CLIENT_ID && LOGIN_APIS.includes(api))
           ? handler.handle(request, context)
           : this.#pass(api, handler, broker, request, context);
       return { ...handler, handle };

@@ -168,9 +168,7 @@ export class Progress {
       const assigned = members.flatMap(({ clientId, partitions }) =>
         partitions.map((one) => ({ ...one, groupId, isShare, clientId }))
       )
-        .filter(({ topic, partition }) =>
-          (only ?? topic) === topic && partition < this.options.brokers.partitionsOf(topic).length
-        );
+        .filter(({ topic }) => (only ?? topic) === topic && this.options.brokers.any.topics.get(topic));
       const offsets = await this.#offsetsOf(group, assigned);
       return assigned.filter((_, at) => offsets[at] === undefined);
     });

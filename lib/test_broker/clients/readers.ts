@@ -118,6 +118,10 @@ export class Readers {
     }
   }
 
+  forgetFloors(): void {
+    this.#floors.clear();
+  }
+
   beginTest(): void {
     this.#beginnings.clear();
     this.#joins.clear();

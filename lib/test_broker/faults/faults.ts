@@ -7,7 +7,7 @@
  */
 
 import type { Answerer } from "../../admin/http/endpoint.ts";
-import { sleep, systemClock } from "../../base/clock.ts";
+import { finishesWithin, systemClock } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import type { Logger } from "../../base/observability/logger.ts";
 import { CloseConnection, type Reply, type RequestContext } from "../../network/server/handler.ts";
@@ -53,8 +53,16 @@ export class Faults {
   readonly rules = new Rules();
   /** The faults of the requests that are being handled. */
   readonly #hits = new WeakMap<Caller, readonly Fault[]>();
+  /** Each ends the delay of a response. */
+  readonly #delays = new Set<() => void>();
 
   constructor(private readonly options: FaultsOptions) {}
+
+  /** Ends all rules, and sends the responses that they delay. */
+  end(): void {
+    this.rules.end();
+    for (const end of this.#delays) end();
+  }
 
   async apply({ summary, request, context, closing, topics, handle, onLoss }: Passing): Promise<Reply<Part>> {
     const faults = await this.#faultsOf(summary);
@@ -69,7 +77,7 @@ export class Faults {
         return changedAt(changed, place, topics, (part) => ({ ...part, [partitionField(part)]: ~place.partition! }));
       }, message);
     return changedReply(await handle(hide(request, true)), async (response) => {
-      await delay(faults, closing);
+      await this.#delay(faults, closing);
       if (faults.some(({ loseResponse }) => loseResponse)) {
         onLoss();
         throw new CloseConnection(LOST);
@@ -86,7 +94,7 @@ export class Faults {
         const faults = await this.#faultsOf({ api: REGISTRY, clientId: "", broker, groups: [], places: [] });
         const { status, applied, loseResponse } = faults[0] ?? {};
         const reply = status === undefined || applied ? await gateway.answer(request, clientHost) : null;
-        await delay(faults);
+        await this.#delay(faults);
         if (status === undefined && !loseResponse) return reply!;
         if (reply !== null && !(reply instanceof Response)) reply.onSent?.();
         if (loseResponse) return new Response(new ReadableStream({ pull: (body) => body.error(new Error(LOST)) }));
@@ -117,6 +125,18 @@ export class Faults {
     };
   };
 
+  async #delay(faults: readonly Fault[], closing?: AbortSignal): Promise<void> {
+    const delayMs = Math.max(0, ...faults.map(({ delayMs = 0 }) => delayMs));
+    if (delayMs === 0 || closing?.aborted) return;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const end = () => resolve();
+    this.#delays.add(end);
+    closing?.addEventListener("abort", end);
+    await finishesWithin(systemClock, delayMs, promise);
+    closing?.removeEventListener("abort", end);
+    this.#delays.delete(end);
+  }
+
   /** Waits while a request is held, and returns its faults. */
   async #faultsOf(request: RequestSummary): Promise<Fault[]> {
     const { rules, options: { logger, observe } } = this;
@@ -135,11 +155,6 @@ export class Faults {
 
 function isRefusal({ error, applied }: Fault): boolean {
   return error !== undefined && !applied;
-}
-
-async function delay(faults: readonly Fault[], signal?: AbortSignal): Promise<void> {
-  const delayMs = Math.max(0, ...faults.map(({ delayMs = 0 }) => delayMs));
-  if (delayMs > 0) await sleep(systemClock, delayMs, signal).catch(() => {});
 }
 
 /** Puts a fault's error into a response. */

@@ -129,6 +129,18 @@ Deno.test("Aimed faults", async (t) => {
     assert.deepEqual(await writes[0], [NONE]);
   });
 
+  await step("clear sends the responses that are delayed, and stop ends the waits", async (kaas) => {
+    using client = await connect(kaas, "kaas");
+    await kaas.call("addFault", { api: "Produce", delayMs: 3_600_000 });
+    const writing = write(client, 0);
+    await values(kaas, "t", { count: 1 });
+    await kaas.call("clear");
+    assert.deepEqual(await writing, [NONE]);
+    const waiting = assert.rejects(values(kaas, "t", { count: 1, timeoutMs: 3_600_000 }), /stopped/);
+    await kaas.call("stop");
+    await waiting;
+  });
+
   await step("the registry fails while Kafka works", async (kaas, client) => {
     const subjects = () =>
       fetch(`${kaas.registryUrl}/subjects`).then(async (reply) => [reply.status, await reply.text()][0]);

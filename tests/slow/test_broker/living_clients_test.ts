@@ -206,8 +206,8 @@ Deno.test("Clients that live on", async (t) => {
     await assert.rejects(kaas.call("checkFaults"), /never fired, since no Produce request came/);
     await assert.rejects(values(kaas, "tt"), /there is no topic tt, only t/);
     await assert.rejects(kaas.call("produce", { topic: "t", records: [{ vaule: "" }] }), /records\[0\]: unknown field/);
-    await send(kaas, "new", "x");
-    assert.deepEqual(await values(kaas, "new"), ["x"]);
+    await send(kaas, "new", { id: JSON.rawJSON("9007199254740993"), price: JSON.rawJSON("1.50") });
+    assert.deepEqual(await values(kaas, "new"), ['{"id":9007199254740993,"price":1.50}']);
   });
 
   await step("the clusters of one process are separate", {}, async (kaas) => {
