@@ -22,16 +22,22 @@ final class Launcher {
       throw new IOException("the class path lacks the artifact kaas:kaas-" + runtime
           + ". There is one for Linux, macOS and Windows, each on x64 and arm64");
     }
-    var deno = Archives.unpack(runtime, cache()).resolve(WINDOWS ? "deno.exe" : "deno");
-    var broker = Archives.unpack("broker", cache());
+    var cache = cache();
+    var deno = Archives.unpack(runtime, cache).resolve(WINDOWS ? "deno.exe" : "deno");
+    var broker = Archives.unpack("broker", cache);
+    var program = broker.resolve("main.js").toString();
     var command = new ArrayList<>(List.of(deno.toString(), "run"));
     command.addAll(Files.readAllLines(broker.resolve("deno_flags.txt")));
-    command.addAll(List.of(broker.resolve("main.js").toString(), "test-broker"));
+    command.addAll(List.of(program, "test-broker"));
     var builder = new ProcessBuilder(command).redirectError(ProcessBuilder.Redirect.INHERIT);
     // These are meant for the caller's own JavaScript.
     List.of("NODE_OPTIONS", "NODE_CHANNEL_FD", "DENO_COVERAGE_DIR")
         .forEach(builder.environment()::remove);
     builder.environment().put("DENO_NO_UPDATE_CHECK", "1");
+    if (cache == null) {
+      // Deno does not start without a path for its own cache, but does if it cannot write there.
+      builder.environment().putIfAbsent("DENO_DIR", program);
+    }
     try {
       return builder.start();
     } catch (IOException error) {

@@ -64,10 +64,11 @@ class LaunchTest {
 
   private Process jvm(Class<?> main, Object home) throws IOException {
     var builder = new ProcessBuilder(System.getProperty("java.home") + "/bin/java",
-        "-Duser.home=" + home, "-Djava.io.tmpdir=" + folder,
+        "-XX:TieredStopAtLevel=1", "-Duser.home=" + home, "-Djava.io.tmpdir=" + folder,
         "-cp", System.getProperty("java.class.path"), main.getName());
     builder.environment().clear();
     builder.environment().put("NODE_OPTIONS", "--require=./missing.js");
+    builder.environment().put("HOME", home.toString());
     builder.environment().put("TMPDIR", folder.toString());
     return builder.directory(folder.toFile()).redirectErrorStream(true).start();
   }

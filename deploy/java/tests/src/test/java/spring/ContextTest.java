@@ -56,7 +56,7 @@ class ContextTest {
   @EmbeddedKaas(
       topics = "orders",
       settings = "listener.security.protocol.map=PLAINTEXT:SSL",
-      acls = "{\"principal\": \"User:app\", \"operation\": \"read\", \"topic\": \"orders\"}")
+      acls = "{\"principal\": \"User:app\", \"operation\": \"Read\", \"topic\": \"orders\"}")
   static class Secured extends Base {
     @Test
     void settingsApply(Kaas kaas) {
@@ -71,7 +71,7 @@ class ContextTest {
   private static Kaas clusterOf(Class<?> testClass) {
     used.clear();
     var results = EngineTestKit.engine("junit-jupiter").selectors(selectClass(testClass)).execute();
-    assertThat(results.allEvents().failed().list()).isEmpty();
+    results.allEvents().assertStatistics(events -> events.failed(0));
     return used.get(0);
   }
 }

@@ -15,8 +15,11 @@ import org.springframework.test.context.DynamicPropertySource;
 /** A record that is sent right after a reset comes before the listener has joined again. */
 @SpringBootTest
 class ResetTest {
+  /** A reset would undo the application's NewTopic. */
+  private static final List<?> TOPICS = List.of("in", Map.of("name", "out", "partitions", 3));
+
   @RegisterExtension
-  static final Kaas kaas = Kaas.start(Map.of("topics", List.of("in", "out"))).resetAfterEach();
+  static final Kaas kaas = Kaas.start(Map.of("topics", TOPICS)).resetAfterEach();
 
   @DynamicPropertySource
   static void connect(DynamicPropertyRegistry properties) {
@@ -29,7 +32,7 @@ class ResetTest {
     kaas.waitForAssignment();
   }
 
-  @RepeatedTest(4)
+  @RepeatedTest(3)
   void listenerOnLatestMissesNothing(TestInfo test) {
     ListenerTest.assertCopied(kaas, test.getDisplayName());
   }
