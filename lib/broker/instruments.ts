@@ -24,6 +24,8 @@ export interface BrokerInternals {
 export interface Instruments {
   /** The clock of committed offsets and transactions. It can skip ahead without ending any lease or session. */
   readonly coordinatorClock: Clock;
+  /** Returns the ID that a topic must get when it is created, if any. */
+  formerTopicId(name: string): string | undefined;
   /** Returns what decides a caller's access, in place of the ACLs alone. */
   policyFor(caller: Caller, acls: AccessPolicy): AccessPolicy;
   /** Returns the handlers to use in place of the broker's own. */

@@ -46,6 +46,7 @@ export async function produce(
   const encoded: InputRecord[] = [];
   for (const [at, given] of records.entries()) {
     const { headers = [], timestamp, ...others } = given;
+    for (const part of RECORD_PARTS) if (isScalar(others[part])) others[part] = JSON.stringify(others[part]);
     const list = Array.isArray(headers) || typeof headers !== "object" ? headers : Object.entries(headers ?? {});
     const line = JSON.stringify({ ...others, headers: list, timestamp: timestamp ?? undefined });
     encoded.push(await about(`records[${at}]`, () => encode(parseRecord(line))));
@@ -62,6 +63,11 @@ export async function produce(
   await new RecordWriter(leaders, systemRandom, topic).write(
     encoded.map((one) => ({ ...one, timestamp: one.timestamp ?? nowMs })),
   );
+}
+
+/** Also a number that has kept its digits. */
+function isScalar(value: unknown): boolean {
+  return /^[-\dtf]/.test(JSON.stringify(value) ?? "");
 }
 
 /** Text takes the latest schema of the topic's subject, and bytes stay as they are. */

@@ -76,10 +76,7 @@ export class TestCluster {
     const faults = this.#faults = new Faults({
       logger,
       evict: (group, memberId) => this.#evictFor(group, memberId),
-      observe: (request, hits) => {
-        if (hits.length > 0) groups.troubled();
-        this.#search?.observe(request, hits);
-      },
+      observe: (request, hits) => this.#search?.observe(request, hits),
     });
     this.#rules = faults.rules;
     this.#settings = new ClusterSettings(initial, options.resolveSettings);
@@ -268,6 +265,7 @@ export class TestCluster {
   async startBroker({ broker }: Params<"startBroker">): Promise<void> {
     this.#brokers.require(broker);
     if (this.#brokers.running.has(broker)) throw new Error(`broker ${broker} is running`);
+    this.#groups.cutOff();
     await this.#brokers.start([broker]);
   }
 

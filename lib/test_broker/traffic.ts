@@ -96,7 +96,7 @@ export class Traffic implements Hooks {
         const reply = await handler.handle(survivors.rewound(request, summary, own.connectionState, topics), context);
         return survivors.adjusted(reply, summary, request);
       },
-      onLoss: () => groups.cutOff(own.signal),
+      onFailure: () => groups.cutOff(own.signal),
     });
   }
 

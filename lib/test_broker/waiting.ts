@@ -18,6 +18,7 @@ export async function waitFor(
   for (;;) {
     const waitedMs = systemClock.monotonicMs() - startMs;
     const left = await obstacles();
+    const spentMs = systemClock.monotonicMs() - startMs - waitedMs;
     if (left.length === 0) return;
     if (waitedMs >= timeoutMs) {
       const lines = left.length > MAX_SHOWN
@@ -25,6 +26,7 @@ export async function waitFor(
         : left;
       throw new Error([`timed out after ${timeoutMs} ms waiting ${what}:`, ...lines].join("\n  "));
     }
-    await sleep(systemClock, Math.min(waitedMs / 20, MAX_INTERVAL_MS));
+    // The clients that are waited for need this thread too.
+    await sleep(systemClock, Math.max(Math.min(waitedMs / 20, MAX_INTERVAL_MS), Math.min(spentMs, waitedMs)));
   }
 }

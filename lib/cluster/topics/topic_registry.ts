@@ -101,6 +101,8 @@ export interface TopicsOptions {
   closedEverywhere?(topic: TopicIdentity): Promise<void>;
   /** Returns why there is no room for new partitions; null if there is. */
   noRoom?(): string | null;
+  /** Returns the ID that a topic must get when it is created, if any. */
+  readonly formerTopicId?: ((name: string) => string | undefined) | undefined;
 }
 
 /** The topic registry. A change that has not begun to commit after its `timeoutMs` is dropped. */
@@ -469,7 +471,8 @@ export class Topics {
     if (noRoom !== null) return noRoom;
     const config = overridesToJson(overrides);
     const partitions = range(0, partitionCount);
-    const stored = { name, topicId: this.newId(), replicationFactor, origins, lifeId, config, partitions };
+    const topicId = this.#options.formerTopicId?.(name) ?? this.newId();
+    const stored = { name, topicId, replicationFactor, origins, lifeId, config, partitions };
     const publishOnce = (publish: (fence: ChangeFence) => Promise<void>) =>
       this.#exclusively(name, leftMs(), async (fence) => {
         if (content?.replaces !== undefined) {

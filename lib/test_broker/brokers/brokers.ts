@@ -45,6 +45,8 @@ export class Brokers {
   #clock = new SkippingClock();
   #registry: { readonly endpoint: RunningEndpoint; readonly host: TestBroker } | null = null;
   #replacements = 0;
+  /** By name: the IDs from before a reset that no topic has got again yet. franz-go refuses a new ID for a topic that it knows. */
+  readonly #formerTopicIds = new Map<string, string>();
 
   constructor(private readonly options: BrokersOptions) {
     this.nodeIds = Array.from({ length: options.count }, (_, nodeId) => nodeId);
@@ -89,6 +91,7 @@ export class Brokers {
 
   /** Crashes all brokers, and calls `begin` when the folder is empty. */
   async replace(begin: () => Promise<void>): Promise<void> {
+    for (const { name, topicId } of this.all.at(0)?.topics.all() ?? []) this.#formerTopicIds.set(name, topicId);
     await this.#switchOff();
     // The old data is removed on another thread, while the new brokers start.
     const old = `${this.dataFolder}-old`;
@@ -129,6 +132,7 @@ export class Brokers {
           ports,
           machine,
           hooks,
+          formerTopicId: (name) => this.#takeTopicId(name),
           logger: logger.with({ nodeId }),
         });
         this.#running.set(nodeId, broker);
@@ -228,6 +232,12 @@ export class Brokers {
 
   async rewindClock(): Promise<void> {
     if (this.#clock.rewind()) await Promise.all(this.all.map(({ session }) => session.confirm()));
+  }
+
+  #takeTopicId(name: string): string | undefined {
+    const topicId = this.#formerTopicIds.get(name);
+    this.#formerTopicIds.delete(name);
+    return topicId;
   }
 
   /** Applies retention and compaction. */

@@ -31,6 +31,7 @@ export interface TestBrokerOptions {
   readonly ports: ReadonlyMap<string, number> | undefined;
   readonly machine: Machine;
   readonly hooks: Hooks;
+  readonly formerTopicId: Instruments["formerTopicId"];
   readonly logger: Logger;
 }
 
@@ -64,6 +65,7 @@ export class TestBroker {
       locks,
       instruments: {
         coordinatorClock,
+        formerTopicId: options.formerTopicId,
         policyFor: hooks.policyFor,
         wrap: (handlers, broker) => hooks.wrap(own = handlers, broker),
         attach: (attached) => internals = attached,

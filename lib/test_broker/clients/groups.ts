@@ -1,6 +1,6 @@
 /** The groups that have members, in one form for all protocols, and whether those members are still there. */
 
-import { nextSocketPoll, systemClock } from "../../base/clock.ts";
+import { nextSocketPoll, systemClock, until } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import type { TopicPartition } from "../../base/topic_partition.ts";
 import type { Broker } from "../../broker/handlers/shared/served_broker.ts";
@@ -42,7 +42,7 @@ interface Presence {
 }
 
 /** Longer than a client needs to reconnect and send a heartbeat. */
-const GRACE_MS = 15_000;
+const GRACE_MS = 10_000;
 /** Longer than a service needs to restart its consumer, as many do after an error. */
 const RESTART_MS = 5000;
 const FAILOVER_MS = 60_000;
@@ -86,7 +86,7 @@ export class Groups {
     for (const presence of this.#presences.values()) if (presence.hasLeft) presence.graceEndMs = 0;
   }
 
-  /** Must be called before the test closes connections, one or all, since that says nothing about their clients. */
+  /** Must be called before the test disturbs connections, one or all. If they then close, their clients may live on. */
   cutOff(signal?: AbortSignal): void {
     this.troubled();
     for (const presence of this.#presences.values()) {
@@ -157,12 +157,16 @@ export class Groups {
   /** Evicts the members that have closed their connections, if their sessions end within `ms`. */
   async evictGone(ms: number): Promise<void> {
     await this.noticeClosings();
+    const isDue = ({ memberId, sessionEndMs }: LiveMember) => {
+      const { signals, skippedMs } = this.#presences.get(memberId) ?? { skippedMs: 0 };
+      return signals?.some(isOpen) === false && sessionEndMs <= systemClock.monotonicMs() + skippedMs + ms;
+    };
+    // Only time tells whether a member that was cut off is still there.
+    const isInDoubt = () => this.list().some(({ members }) => members.some((one) => isDue(one) && this.isConnected(one)));
+    await until(systemClock, () => !isInDoubt(), { intervalMs: 10 });
     const groups = this.list();
-    for (const group of groups) {
-      const isOver = ({ memberId, sessionEndMs }: LiveMember) =>
-        sessionEndMs <= systemClock.monotonicMs() + (this.#presences.get(memberId)!.skippedMs += ms);
-      await this.evict(group, group.members.filter((member) => !this.isConnected(member) && isOver(member)));
-    }
+    await Promise.all(groups.map((group) => this.evict(group, group.members.filter(isDue))));
+    for (const presence of this.#presences.values()) if (!presence.signals.some(isOpen)) presence.skippedMs += ms;
     if (this.unknown.length > 0) return;
     const known = new Set(
       [...groups, ...this.#expected.values()].flatMap(({ members }) => members.map((one) => one.memberId)),

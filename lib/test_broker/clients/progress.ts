@@ -12,7 +12,7 @@ import type { Brokers } from "../brokers/brokers.ts";
 import type { Params } from "../calls.ts";
 import type { RequestSummary } from "../messages.ts";
 import { waitFor } from "../waiting.ts";
-import type { Groups, LiveGroup } from "./groups.ts";
+import type { Groups, LiveGroup, LiveMember } from "./groups.ts";
 import type { Readers } from "./readers.ts";
 
 export interface ProgressOptions {
@@ -31,6 +31,8 @@ export interface Assignment {
 
 /** How long a client gets to repeat a commit. */
 const RETRY_MS = 1000;
+/** Each look at a partition's records is a fetch. */
+const MAX_EXAMINED = 8;
 
 export class Progress {
   /** By group and partition: the refused commits that count as done, and from when on. */
@@ -100,29 +102,38 @@ export class Progress {
     const { brokers, readers } = this.options;
     const { groupId, members, topics } = group;
     const partitions = topics.flatMap((topic) => brokers.partitionsOf(topic));
+    const leaders = this.options.leaders();
     const offsets = await this.#offsetsOf(group, partitions);
     const owners = new Map(members.flatMap((member) => member.partitions.map((one) => [partitionKey(one), member])));
-    const lines = await Promise.all(partitions.map(async (partition, at) => {
-      const log = await brokers.logOf(partition);
-      if (typeof log === "string") return log;
-      const owner = owners.get(partitionKey(partition));
+    const logs = await Promise.all(partitions.map((partition) => brokers.logOf(partition)));
+    const lines = logs.filter((log) => typeof log === "string");
+    let unexamined = 0;
+    for (const [at, partition] of partitions.entries()) {
+      const log = logs[at];
+      if (typeof log === "string") continue;
+      const key = partitionKey(partition);
+      const owner = owners.get(key);
       // A member that has begun at the end has nothing to commit.
       const position = offsets[at] ?? (owner && readers.beginningOf(owner.clientId, partition)) ?? 0;
-      const excused = this.#excused.get(`${groupId} ${partitionKey(partition)}`);
+      const excused = this.#excused.get(`${groupId} ${key}`);
       const done = excused && excused.fromMs <= systemClock.monotonicMs() ? excused.offset : 0;
       const offset = Math.max(position, done, log.logStartOffset);
-      const endOffset = log.logEndOffset;
-      if (offset >= endOffset) return [];
-      if (log.lastStableOffset === endOffset && !await this.#hasRecord(partition, offset, endOffset)) return [];
+      const end = log.logEndOffset;
+      if (offset >= end) continue;
+      if (lines.length >= MAX_EXAMINED) {
+        unexamined++;
+        continue;
+      }
+      if (log.lastStableOffset === end && !await this.#hasRecord(leaders, partition, offset, end)) continue;
       const committed = offsets[at] === undefined ? "nothing" : `offset ${offsets[at]}`;
-      const who = owner === undefined
-        ? members.length > 0 ? "no member has it" : notBack(groupId)
-        : `${owner.clientId} has it${this.options.groups.isConnected(owner) ? "" : ", but has closed its connection"}`;
-      return `group ${groupId} has committed ${committed} in ${
-        partitionKey(partition)
-      }, which ends at ${endOffset}; ${who}`;
-    }));
-    return lines.flat();
+      lines.push(`group ${groupId} has committed ${committed} in ${key}, which ends at ${end}; ${this.#who(group, owner)}`);
+    }
+    return unexamined > 0 ? [...lines, `group ${groupId} is not at the end of ${unexamined} more partitions`] : lines;
+  }
+
+  #who({ groupId, members }: LiveGroup, owner: LiveMember | undefined): string {
+    if (owner === undefined) return members.length > 0 ? "no member has it" : notBack(groupId);
+    return `${owner.clientId} has it${this.options.groups.isConnected(owner) ? "" : ", but has closed its connection"}`;
   }
 
   /** Like {@link behind} for all groups, but at once, and so without a look at the records. */
@@ -188,8 +199,8 @@ export class Progress {
   }
 
   /** A consumer that has read everything can stand before markers and aborted records. */
-  async #hasRecord(partition: TopicPartition, offset: number, endOffset: number): Promise<boolean> {
-    const reader = new RecordReader(this.options.leaders(), "read_committed", 4096);
+  async #hasRecord(leaders: Leaders, partition: TopicPartition, offset: number, endOffset: number): Promise<boolean> {
+    const reader = new RecordReader(leaders, "read_committed", 4096);
     reader.add({ ...partition, offset, endOffset });
     while (!reader.isDone) {
       const left = reader.remaining;

@@ -43,8 +43,8 @@ export interface Passing {
   readonly closing: AbortSignal;
   readonly topics: TopicNames;
   handle(request: Part): Reply<Part> | Promise<Reply<Part>>;
-  /** Called before the connection is closed on purpose. */
-  onLoss(): void;
+  /** Called if a fault hits it, which may end its connection from either side. */
+  onFailure(): void;
 }
 
 const LOST = "the test has asked for a lost response";
@@ -64,10 +64,11 @@ export class Faults {
     for (const end of this.#delays) end();
   }
 
-  async apply({ summary, request, context, closing, topics, handle, onLoss }: Passing): Promise<Reply<Part>> {
+  async apply({ summary, request, context, closing, topics, handle, onFailure }: Passing): Promise<Reply<Part>> {
     const faults = await this.#faultsOf(summary);
     if (faults.length === 0) return await handle(request);
     this.#hits.set(context, faults);
+    onFailure();
     for (const { evict } of faults) if (evict !== undefined) await this.options.evict(evict, summary.memberId);
     // A fetch has no effect to prevent, and its session must keep the partition.
     const hidden = summary.api === "Fetch" ? [] : faults.filter((one) => one.partition !== undefined && isRefusal(one));
@@ -78,10 +79,7 @@ export class Faults {
       }, message);
     return changedReply(await handle(hide(request, true)), async (response) => {
       await this.#delay(faults, closing);
-      if (faults.some(({ loseResponse }) => loseResponse)) {
-        onLoss();
-        throw new CloseConnection(LOST);
-      }
+      if (faults.some(({ loseResponse }) => loseResponse)) throw new CloseConnection(LOST);
       return response && faults.reduceRight((changed, fault) => failed(changed, fault, topics), hide(response, false));
     });
   }

@@ -160,6 +160,30 @@ Deno.test("Clients that live on", async (t) => {
     await assert.rejects(kaas.call("waitUntilIdle", SOON), /members of group g have not joined again/);
   });
 
+  await step("a member that reconnects after a refused commit outlasts clear", {}, async (kaas) => {
+    const member = await join(kaas, "g", "orders");
+    await kaas.call("addFault", { api: "OffsetCommit", error: "COORDINATOR_NOT_AVAILABLE" });
+    await member.commit(0);
+    member[Symbol.dispose]();
+    const clearing = kaas.call("clear");
+    await new Promise((resolve) => setTimeout(resolve, 300));
+    using again = await connect(kaas);
+    member.client.raw = again.raw;
+    assert.equal(await member.beat(), ErrorCode.NONE);
+    await clearing;
+    assert.equal(await member.beat(), ErrorCode.NONE);
+  });
+
+  await step("a topic keeps its ID through a reset, but not through a deletion", {}, async (kaas) => {
+    const idOf = async () => JSON.parse(await kaas.admin("topics describe own --json"))[0].topicId;
+    const created = () => kaas.call("createTopic", "own").then(idOf);
+    const first = await created();
+    await kaas.call("reset");
+    assert.equal(await created(), first);
+    await kaas.admin("topics delete own --yes");
+    assert.notEqual(await created(), first);
+  });
+
   await step("advanceClock still expires the offsets of a group without members", {}, async (kaas) => {
     using client = await RawClient.connect(kaas.port);
     await commitOffset(new WireClient(client), "g", "orders", 0);
@@ -206,8 +230,8 @@ Deno.test("Clients that live on", async (t) => {
     await assert.rejects(kaas.call("checkFaults"), /never fired, since no Produce request came/);
     await assert.rejects(values(kaas, "tt"), /there is no topic tt, only t/);
     await assert.rejects(kaas.call("produce", { topic: "t", records: [{ vaule: "" }] }), /records\[0\]: unknown field/);
-    await send(kaas, "new", { id: JSON.rawJSON("9007199254740993"), price: JSON.rawJSON("1.50") });
-    assert.deepEqual(await values(kaas, "new"), ['{"id":9007199254740993,"price":1.50}']);
+    await send(kaas, "new", { id: JSON.rawJSON("9007199254740993"), price: JSON.rawJSON("1.50") }, 7, false);
+    assert.deepEqual(await values(kaas, "new"), ['{"id":9007199254740993,"price":1.50}', "7", "false"]);
   });
 
   await step("the clusters of one process are separate", {}, async (kaas) => {
