@@ -4,71 +4,52 @@ package billing
 import (
 	"context"
 	"log"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Ledger stands for the service's database, which outlives a restart.
-type Ledger struct {
-	Billed map[string]bool
-	// Missed counts the orders that expired before they were read.
-	Missed int64
-	next   int64
-}
-
-// Service bills the orders of a topic with one partition.
+// Service bills orders.
 type Service struct {
-	*kgo.Client
-	ledger *Ledger
+	Brokers []string
+	// CommitsFirst plants a bug that only a failure shows.
+	CommitsFirst bool
 }
 
-// New connects a service.
-func New(brokers []string, ledger *Ledger) (*Service, error) {
-	client, err := kgo.NewClient(
-		kgo.SeedBrokers(brokers...),
-		kgo.ConsumerGroup("billing"),
-		kgo.ConsumeTopics("orders"),
-		kgo.DisableAutoCommit(),
-		kgo.MetadataMinAge(100*time.Millisecond),
-		// The service retries by itself, so that it can log each failure.
-		kgo.DisableIdempotentWrite(),
-		kgo.RecordRetries(0),
-	)
-	return &Service{client, ledger}, err
+// Run bills orders until ctx ends. After an error it starts again from its last commit, as a restarted process would.
+func (s Service) Run(ctx context.Context) {
+	// This stands for the service's database.
+	billed := map[string]bool{}
+	for ctx.Err() == nil {
+		if err := s.consume(ctx, billed); ctx.Err() == nil {
+			log.Printf("starting again: %v", err)
+		}
+	}
 }
 
-// Step waits for the next order, and bills it.
-func (s *Service) Step(ctx context.Context) error {
-	var orders []*kgo.Record
-	for len(orders) == 0 {
-		if orders = s.PollRecords(ctx, 1).Records(); ctx.Err() != nil {
-			return ctx.Err()
-		}
+func (s Service) consume(ctx context.Context, billed map[string]bool) error {
+	client, err := kgo.NewClient(kgo.SeedBrokers(s.Brokers...), kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"))
+	if err != nil {
+		return err
 	}
-	order := orders[0]
-	s.ledger.Missed += max(0, order.Offset-s.ledger.next)
-	s.ledger.next = max(s.ledger.next, order.Offset+1)
-	if !s.ledger.Billed[string(order.Key)] {
-		if err := s.invoice(ctx, order); err != nil {
-			return err
+	defer client.Close()
+	for ctx.Err() == nil {
+		for _, order := range client.PollRecords(ctx, 1).Records() {
+			if s.CommitsFirst {
+				if err := client.CommitRecords(ctx, order); err != nil {
+					return err
+				}
+			}
+			if !billed[string(order.Key)] {
+				invoice := &kgo.Record{Topic: "invoices", Key: order.Key, Value: order.Value}
+				if err := client.ProduceSync(ctx, invoice).FirstErr(); err != nil {
+					return err
+				}
+				billed[string(order.Key)] = true
+			}
+			if err := client.CommitRecords(ctx, order); err != nil {
+				return err
+			}
 		}
-		s.ledger.Billed[string(order.Key)] = true
-	}
-	if err := s.CommitRecords(ctx, order); err != nil {
-		log.Printf("order %s may come again: %v", order.Key, err)
 	}
 	return nil
-}
-
-func (s *Service) invoice(ctx context.Context, order *kgo.Record) error {
-	for {
-		err := s.ProduceSync(ctx, &kgo.Record{Topic: "invoices", Key: order.Key, Value: order.Value}).FirstErr()
-		if err == nil || ctx.Err() != nil {
-			return err
-		}
-		log.Printf("invoice %s: %v", order.Key, err)
-		s.ForceMetadataRefresh()
-		time.Sleep(100 * time.Millisecond)
-	}
 }

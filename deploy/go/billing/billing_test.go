@@ -1,116 +1,87 @@
 package billing
 
 import (
-	"context"
-	"os/exec"
+	"flag"
+	"slices"
+	"sync"
 	"testing"
 	"time"
 
 	"example.com/shop/kaastest"
-	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// shop is a cluster whose fixtures have order-1, and a service on it.
-type shop struct {
-	*kaastest.Kaas
-	t       *testing.T
-	ledger  *Ledger
-	service *Service
-}
+var plantBug = flag.Bool("plant-bug", false, "commit before the write, which TestAnOrderIsBilled does not notice")
 
-func open(t *testing.T, brokers int) *shop {
+// start gives a test a cluster of its own, with a running service.
+func start(t *testing.T, brokers int) *kaastest.Kaas {
+	t.Parallel()
 	kaas := kaastest.Start(t, kaastest.Options{Brokers: brokers, Fixtures: "testdata"})
-	s := &shop{Kaas: kaas, t: t, ledger: &Ledger{Billed: map[string]bool{}}}
-	t.Cleanup(s.stop)
-	return s
+	service := Service{Brokers: kaas.Brokers, CommitsFirst: *plantBug}
+	var running sync.WaitGroup
+	running.Go(func() { service.Run(t.Context()) })
+	t.Cleanup(running.Wait)
+	kaas.WaitForAssignment(kaastest.Assignment{Group: "billing"})
+	return kaas
 }
 
-func (s *shop) check(err error) {
-	s.t.Helper()
-	if err != nil {
-		s.t.Fatal(err)
+func order(key string) kaastest.Message {
+	return kaastest.Message{Key: key, Value: map[string]int{"cents": 1999}}
+}
+
+func expectInvoices(t *testing.T, kaas *kaastest.Kaas, want ...string) {
+	t.Helper()
+	kaas.WaitUntilIdle()
+	var got []string
+	for _, invoice := range kaas.Within(5*time.Second).WaitForRecords("invoices", len(want)) {
+		got = append(got, invoice.Key)
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("invoices for %q, want %q", got, want)
 	}
 }
 
-func (s *shop) order(key string) {
-	client, err := kgo.NewClient(kgo.SeedBrokers(s.Brokers...), kgo.DisableIdempotentWrite(), kgo.MetadataMinAge(100*time.Millisecond))
-	s.check(err)
-	defer client.Close()
-	s.check(client.ProduceSync(s.t.Context(), &kgo.Record{Topic: "orders", Key: []byte(key)}).FirstErr())
+// billsAnOrder has a new key for each test, since the service remembers what it has billed.
+func billsAnOrder(t *testing.T, kaas *kaastest.Kaas) {
+	kaas.Produce("orders", order(t.Name()))
+	expectInvoices(t, kaas, t.Name())
 }
 
-// read lets the service read so many orders, and starts it if need be.
-func (s *shop) read(orders int) {
-	s.t.Helper()
-	if s.service == nil {
-		var err error
-		s.service, err = New(s.Brokers, s.ledger)
-		s.check(err)
-	}
-	ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
-	defer cancel()
-	for range orders {
-		s.check(s.service.Step(ctx))
-	}
+func TestAnOrderIsBilled(t *testing.T) {
+	billsAnOrder(t, start(t, 1))
 }
 
-func (s *shop) stop() {
-	if s.service != nil {
-		s.service.Close()
-		s.service = nil
-	}
+// To see this fail, run: go test -run 'IsBilled$|EachFailure' -plant-bug
+func TestEachFailure(t *testing.T) {
+	start(t, 1).EachFailure(t, billsAnOrder)
 }
 
-func (s *shop) expectInvoices(want string) {
-	s.t.Helper()
-	got, err := exec.Command("kaas", "consume", "invoices", "-f", "%k ", "-b", s.Bootstrap).Output()
-	s.check(err)
-	if string(got) != want+" " {
-		s.t.Errorf("invoices for %q, want %q", got, want)
-	}
+func TestARefusedInvoiceIsSentAgain(t *testing.T) {
+	kaas := start(t, 1)
+	kaas.AddFault(kaastest.Fault{API: "Produce", Topic: "invoices", Times: 2, Error: "UNKNOWN_SERVER_ERROR"})
+	billsAnOrder(t, kaas)
 }
 
-func TestRetry(t *testing.T) {
-	s := open(t, 1)
-	s.AddFault(kaastest.Fault{API: "Produce", Topic: "invoices", Times: 2, Error: "NOT_ENOUGH_REPLICAS"})
-	s.read(1)
-	s.expectInvoices("order-1")
+func TestAnOrderThatComesTwiceIsBilledOnce(t *testing.T) {
+	kaas := start(t, 1)
+	kaas.Produce("orders", order("order-1"), order("order-1"), order("order-2"))
+	expectInvoices(t, kaas, "order-1", "order-2")
 }
 
-func TestDuplicate(t *testing.T) {
-	s := open(t, 1)
-	s.AddFault(kaastest.Fault{API: "Produce", Topic: "orders", Times: 1, Error: "REQUEST_TIMED_OUT", Applied: true})
-	s.order("order-2")
-	s.read(3)
-	s.expectInvoices("order-1 order-2")
+func TestARebalanceBetweenTheWriteAndTheCommit(t *testing.T) {
+	kaas := start(t, 1)
+	kaas.Hold(kaastest.Hold{API: "OffsetCommit", Group: "billing"})
+	kaas.Produce("orders", order("order-1"))
+	kaas.WaitForHold()
+	kaas.Evict("billing", "")
+	kaas.Release()
+	expectInvoices(t, kaas, "order-1")
 }
 
-func TestCrashOfTheLeader(t *testing.T) {
-	s := open(t, 2)
-	s.MovePartition("orders", 0, 0)
-	s.MovePartition("invoices", 0, 1)
-	s.read(1)
-	s.order("order-2")
-	s.CrashBroker(1)
-	s.read(1)
-	s.expectInvoices("order-1 order-2")
-}
-
-func TestFailedCommit(t *testing.T) {
-	s := open(t, 1)
-	s.AddFault(kaastest.Fault{API: "OffsetCommit", Times: 1, Error: "UNKNOWN_SERVER_ERROR"})
-	s.read(1)
-	s.stop()
-	s.read(1)
-	s.expectInvoices("order-1")
-}
-
-func TestExpiry(t *testing.T) {
-	s := open(t, 1)
-	s.AdvanceClock(8 * 24 * time.Hour)
-	s.order("order-2")
-	s.read(1)
-	if s.ledger.Missed != 1 {
-		t.Errorf("missed %d orders, want 1", s.ledger.Missed)
-	}
+func TestACrashOfTheLeader(t *testing.T) {
+	kaas := start(t, 2)
+	kaas.Produce("orders", order("order-1"))
+	kaas.WaitUntilIdle()
+	kaas.CrashBroker(kaas.LeaderOf("invoices", 0))
+	kaas.Produce("orders", order("order-2"))
+	expectInvoices(t, kaas, "order-1", "order-2")
 }
