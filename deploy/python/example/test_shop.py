@@ -1,73 +1,49 @@
-"""Each test begins with the two orders in fixtures/orders.jsonl."""
+"""One service runs through all tests, as it would in production."""
 
-import time
-from collections.abc import Callable
-from contextlib import closing
+from collections.abc import Iterator
 
 import pytest
-from confluent_kafka import Consumer, TopicPartition
 
 from kaas_broker import Kaas
-from shop import Billing, Checkout
+from shop import Billing
 
-FIXTURE_ORDERS = [("order-1", 10), ("order-2", 20)]
-DAY_MS = 24 * 60 * 60 * 1000
-
-
-@pytest.fixture
-def checkout(kaas: Kaas) -> Checkout:
-    return Checkout(kaas.bootstrap)
+ORDER = {"key": "order-1", "value": {"cents": 1999}}
 
 
-def repeat(step: Callable[[], None], until: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + 30
-    while not until():
-        assert time.monotonic() < deadline, "timed out"
-        step()
+@pytest.fixture(scope="session", autouse=True)
+def billing(kaas_session: Kaas) -> Iterator[Billing]:
+    with Billing(kaas_session.bootstrap) as service:
+        kaas_session.wait_for_assignment(group="billing")
+        yield service
 
 
-def bill_all(kaas: Kaas, checkout: Checkout) -> Billing:
-    """Empties the outbox, and bills up to a last order that marks the end."""
-    repeat(checkout.send_outbox, until=lambda: not checkout.outbox)
-    checkout.place("last", 0)
-    repeat(checkout.send_outbox, until=lambda: not checkout.outbox)
-    with closing(Billing(kaas.bootstrap)) as billing:
-        repeat(billing.step, until=lambda: ("last", 0) in billing.charges)
-    billing.charges.remove(("last", 0))
-    return billing
+def bills_an_order(kaas: Kaas) -> None:
+    kaas.produce("orders", [ORDER])
+    kaas.wait_until_idle()
+    assert {invoice.key for invoice in kaas.records("invoices", count=1, timeout_ms=5000)} == {"order-1"}
 
 
-def test_a_refused_order_is_sent_again(kaas: Kaas, checkout: Checkout) -> None:
-    kaas.add_fault(api="Produce", topic="orders", error="UNKNOWN_SERVER_ERROR", times=2)
-    checkout.place("order-3", 30)
-    assert bill_all(kaas, checkout).charges == [*FIXTURE_ORDERS, ("order-3", 30)]
+def test_a_refused_invoice_is_sent_again(kaas: Kaas) -> None:
+    kaas.add_fault(api="Produce", topic="invoices", times=2, error="UNKNOWN_SERVER_ERROR")
+    bills_an_order(kaas)
 
 
-def test_an_order_that_is_stored_twice_is_charged_once(kaas: Kaas, checkout: Checkout) -> None:
-    kaas.add_fault(api="Produce", error="REQUEST_TIMED_OUT", applied=True, times=1)
-    checkout.place("order-3", 30)
-    assert bill_all(kaas, checkout).charges == [*FIXTURE_ORDERS, ("order-3", 30)]
+def test_a_rebalance_before_the_commit_repeats_the_invoice_with_its_key(kaas: Kaas) -> None:
+    kaas.hold(api="OffsetCommit", group="billing")
+    kaas.produce("orders", [ORDER])
+    kaas.wait_for_hold()
+    kaas.evict("billing")
+    kaas.release()
+    kaas.wait_until_idle()
+    assert [invoice.key for invoice in kaas.records("invoices")] == ["order-1", "order-1"]
 
 
-def test_an_order_outlasts_a_crash_of_the_leader(kaas: Kaas, checkout: Checkout) -> None:
-    leader = kaas.leader_of("orders")
-    kaas.crash_broker(leader)
-    checkout.place("order-3", 30)
-    kaas.start_broker(leader)
-    assert bill_all(kaas, checkout).charges == [*FIXTURE_ORDERS, ("order-3", 30)]
+def test_no_failure_loses_an_order(kaas: Kaas) -> None:
+    kaas.each_failure(lambda: bills_an_order(kaas))
 
 
-def test_a_failed_commit_is_repeated(kaas: Kaas) -> None:
-    kaas.add_fault(api="OffsetCommit", error="UNKNOWN_SERVER_ERROR")
-    with closing(Billing(kaas.bootstrap)) as billing:
-        repeat(billing.step, until=lambda: billing.charges == FIXTURE_ORDERS)
-        kaas.clear_faults()
-        repeat(billing.step, until=lambda: not billing.has_uncommitted)
-    with closing(Consumer({"bootstrap.servers": kaas.bootstrap, "group.id": "billing"})) as observer:
-        assert observer.committed([TopicPartition("orders", 0)])[0].offset == 2
-
-
-def test_expired_orders_are_counted(kaas: Kaas, checkout: Checkout) -> None:
-    kaas.advance_clock(2 * DAY_MS)
-    billing = bill_all(kaas, checkout)
-    assert (billing.charges, billing.expired) == ([], 2)
+def test_only_each_failure_finds_the_planted_bug(kaas: Kaas, billing: Billing, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(billing, "commits_before_the_write", True)
+    bills_an_order(kaas)
+    with pytest.raises(AssertionError, match=r'kaas.add_fault\(api="Produce", topic="invoices".*UNKNOWN_SERVER_ERROR'):
+        kaas.each_failure(lambda: bills_an_order(kaas))
