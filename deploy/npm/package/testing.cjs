@@ -1,6 +1,7 @@
 // kaas/testing; see testing.d.cts. It is CommonJS because every test runner can load that, and uses no timers because
 // tests fake them.
 
+const { Buffer } = require("node:buffer");
 const { rmSync } = require("node:fs");
 const process = require("node:process");
 const { createInterface } = require("node:readline");
@@ -13,11 +14,20 @@ const ofBroker = (broker) => ({ broker });
 const ofPartition = (topic, partition, to) => ({ topic, partition, to });
 /** For each call of `kaas test-broker`, how arguments become its parameters. */
 const METHODS = {
+  clear: none,
   reset: none,
   keep: none,
   createTopic: whole,
+  produce: (topic, records) => ({ topic, records }),
+  waitForAssignment: whole,
+  waitUntilIdle: whole,
   addFault: whole,
   clearFaults: none,
+  checkFaults: none,
+  hold: whole,
+  waitForHold: (hold, options) => ({ hold, ...options }),
+  release: (hold) => ({ hold }),
+  evict: (group, member) => ({ group, member }),
   refuseWrites: whole,
   acceptWrites: none,
   dropConnections: none,
@@ -29,6 +39,15 @@ const METHODS = {
   advanceClock: (ms) => ({ ms }),
 };
 const MAX_LOG_LENGTH = 1 << 20;
+
+/** A replacer for `JSON.stringify`, whose `value` has already been through a Buffer's `toJSON`. */
+function markBytes(name, value) {
+  if (!ArrayBuffer.isView(this[name])) return value;
+  const { buffer, byteOffset, byteLength } = this[name];
+  return { base64: Buffer.from(buffer, byteOffset, byteLength).toString("base64") };
+}
+
+const bytesOf = (base64) => base64 === null ? null : Buffer.from(base64, "base64");
 
 /** The process that runs the brokers. */
 class ClusterProcess {
@@ -65,7 +84,7 @@ class ClusterProcess {
     if (this.#isStopped) throw new Error("kaas: stopped");
     const id = this.#nextId++;
     const { result, error } = await new Promise((resolve) => {
-      this.#child.stdin.write(`${JSON.stringify({ id, method, params })}\n`);
+      this.#child.stdin.write(`${JSON.stringify({ id, method, params }, markBytes)}\n`);
       this.#calls.set(id, resolve);
       this.#holdWhileAwaited();
     });
@@ -73,12 +92,18 @@ class ClusterProcess {
     return result ?? undefined;
   }
 
-  stop() {
-    if (!this.#isStopped) {
-      this.#isStopped = true;
-      this.#holdWhileAwaited();
-      this.#child.stdin.end();
-    }
+  /** Rejects if a fault has never fired, but only the first time. */
+  async stop() {
+    if (this.#isStopped) return this.#ended;
+    const stopping = this.call("stop", {});
+    this.#isStopped = true;
+    await stopping.finally(() => this.close());
+  }
+
+  close() {
+    this.#isStopped = true;
+    this.#holdWhileAwaited();
+    this.#child.stdin.end();
     return this.#ended;
   }
 
@@ -95,14 +120,29 @@ class ClusterProcess {
   }
 }
 
+async function records(cluster, topic, options) {
+  const found = await cluster.call("records", { topic, ...options });
+  return found.map((one) => ({ ...one, keyBytes: bytesOf(one.keyBytes), valueBytes: bytesOf(one.valueBytes) }));
+}
+
+async function eachFailure(cluster, body) {
+  await cluster.call("beginSearch", {});
+  do {
+    try {
+      await body();
+    } catch (cause) {
+      throw new Error(await cluster.call("endSearch", { language: "javascript" }), { cause });
+    }
+  } while (await cluster.call("nextFailure", {}) !== undefined);
+}
+
 exports.startKaas = async function startKaas({ signal, ...options } = {}) {
   signal?.throwIfAborted();
   const cluster = new ClusterProcess();
-  const stop = () => {
-    signal?.removeEventListener("abort", stop);
-    return cluster.stop();
-  };
-  signal?.addEventListener("abort", stop);
+  // Nobody awaits an abort, so it cannot report a fault that never fired.
+  const close = () => cluster.close();
+  signal?.addEventListener("abort", close);
+  const stop = () => cluster.stop().finally(() => signal?.removeEventListener("abort", close));
   try {
     const started = await cluster.call("start", options);
     cluster.dataFolder = started.dataFolder;
@@ -113,12 +153,15 @@ exports.startKaas = async function startKaas({ signal, ...options } = {}) {
     return {
       ...started,
       ...Object.fromEntries(methods),
+      records: (topic, options) => records(cluster, topic, options),
+      eachFailure: (body) => eachFailure(cluster, body),
       logs: () => cluster.log,
       stop,
       [Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose")]: stop,
     };
   } catch (error) {
-    await stop();
+    signal?.removeEventListener("abort", close);
+    await close();
     throw error;
   }
 };

@@ -39,12 +39,12 @@ Deno.test("The npm package installs and runs", { ignore: runners === null }, asy
     });
   }
 
-  await t.step("the example service passes its tests", async () => {
-    await project.says(`cp -r "${repositoryFolder}deploy/npm/billing" .; node --test billing/billing.test.cjs`);
-  });
-
-  await t.step("kaas/testing", async () => {
-    await project.says(`cp "${import.meta.dirname}/testing_cases.cjs" .; KAAS_UNKNOWN=1 node --test testing_cases.cjs`);
+  await t.step("the example service and the cases of kaas/testing pass", async () => {
+    // Side by side, since both mostly wait for their clients' default intervals.
+    await Promise.all([
+      project.says(`cp -r "${repositoryFolder}deploy/npm/billing" .; node --test billing/billing.test.cjs`),
+      project.says(`cp "${import.meta.dirname}/testing_cases.cjs" .; KAAS_UNKNOWN=1 node --test testing_cases.cjs`),
+    ]);
   });
 
   await t.step("npx kaas runs a broker and its commands", (t) => commandLine(t, project));

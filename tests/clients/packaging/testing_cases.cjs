@@ -42,6 +42,47 @@ test("clusters run side by side, and leave nothing behind", async (t) => {
   }
 });
 
+test("a fault that never fired makes clear, reset and stop reject once, after their work", async () => {
+  const kaas = await startKaas({ topics: ["a"] });
+  for (const end of [kaas.checkFaults, kaas.clear, kaas.reset, kaas.stop]) {
+    await kaas.addFault({ api: "Produce", topic: "a", partition: 0, clientId: "app", nth: 2, loseResponse: true });
+    await assert.rejects(end(), /never fired/);
+    await end();
+  }
+  assert.ok(!existsSync(kaas.dataFolder));
+});
+
+test("records come back as they were produced, and a wait blocks no other call", async (t) => {
+  const kaas = await startKaas({ topics: [{ name: "a", partitions: 2 }] });
+  t.after(kaas.stop);
+  await assert.rejects(kaas.records("a", { count: 1, timeoutMs: 1 }), /kaas: /);
+  const waiting = kaas.records("a", { count: 2 });
+  const common = { key: "k", partition: 1, timestamp: Date.now(), headers: { trace: "7" } };
+  await kaas.produce("a", [{ ...common, value: { n: 1 } }, { key: Buffer.from([0, 255]), value: null, partition: 0 }]);
+  const [first, second] = await waiting;
+  assert.deepEqual([first.keyBytes, first.value, first.valueBytes], [Buffer.from([0, 255]), null, null]);
+  const value = '{"n":1}';
+  assert.deepEqual(second, { ...common, offset: 0, value, keyBytes: Buffer.from("k"), valueBytes: Buffer.from(value) });
+});
+
+test("a consumer on latest lives through clear and reset", { timeout: 180_000 }, async (t) => {
+  const kaas = await startKaas({ topics: ["a"] });
+  const consumer = await client(t, kaas, "consumer", { groupId: "g" });
+  t.after(kaas.stop);
+  const read = [];
+  await consumer.subscribe({ topic: "a" });
+  await consumer.run({ eachMessage: ({ message }) => void read.push(`${message.value}`) });
+  const [{ group, clientId, partitions }] = await kaas.waitForAssignment({ topic: "a" });
+  assert.deepEqual([group, clientId, partitions], ["g", "kafkajs", [{ topic: "a", partition: 0 }]]);
+  for (const [round, between] of [kaas.clear, kaas.reset, kaas.reset, kaas.clear, kaas.checkFaults].entries()) {
+    assert.deepEqual(await kaas.records("a"), []);
+    await kaas.produce("a", [{ value: `${round}` }]);
+    await kaas.waitUntilIdle();
+    assert.deepEqual(new Set(read.splice(0)), new Set([`${round}`]));
+    await between();
+  }
+});
+
 test("a cluster has a schema registry", async (t) => {
   const kaas = await startKaas({ brokers: 2 });
   t.after(() => kaas.stop());
