@@ -30,9 +30,9 @@ Deno.test("pip installs kaas from a git URL", { ignore: tools === null }, async 
     const [readme] = codeBlocks(readSource("README.md"), "python");
     Deno.writeTextFileSync(`${project.folder}/test_readme.py`, `from example.shop import Billing\n${readme}`);
     // Side by side, since they mostly wait for their clients' default intervals.
-    const runs = ["example", "-n 2 test_calls.py test_readme.py"].map((tests) => says(`python -m pytest ${tests}`));
+    const runs = ["example", "-n 2 test_calls.py", "test_readme.py"].map((tests) => says(`python -m pytest ${tests}`));
     const totals = (await Promise.all(runs)).map((report) => /\d+ passed/.exec(report)?.[0]);
-    assert.deepEqual(totals, ["4 passed", "7 passed"]);
+    assert.deepEqual(totals, ["4 passed", "6 passed", "1 passed"]);
   });
 
   await t.step("under uv run --with an old pytest, each test gets its own verdict, and Ctrl-C is quiet", async () => {
