@@ -142,7 +142,10 @@ exports.startKaas = async function startKaas({ signal, ...options } = {}) {
   // Nobody awaits an abort, so it cannot report a fault that never fired.
   const close = () => cluster.close();
   signal?.addEventListener("abort", close);
-  const stop = () => cluster.stop().finally(() => signal?.removeEventListener("abort", close));
+  const stop = () => {
+    signal?.removeEventListener("abort", close);
+    return cluster.stop();
+  };
   try {
     const started = await cluster.call("start", options);
     cluster.dataFolder = started.dataFolder;
