@@ -110,7 +110,8 @@ export class Traffic implements Hooks {
         groupId,
         memberId ? [memberId] : (request.members as Part[] ?? []).map((one) => `${one.memberId}`),
       );
-    } else if (memberId) groups.heard(memberId, signal);
+    } else if (memberId) groups.heard(memberId, clientId ?? "", signal);
+    else if (api === "Fetch") groups.heardFetch(clientId ?? "");
   }
 
   #placesOf(api: string, request: Part, { connectionState }: RequestContext, { topics }: Broker): Place[] | null {

@@ -39,6 +39,7 @@ interface Presence {
   /** How far the clock has skipped since it has gone. */
   skippedMs: number;
   readonly hasLeft?: true;
+  readonly clientId?: string;
 }
 
 /** Longer than a client needs to reconnect and send a heartbeat. */
@@ -58,10 +59,29 @@ export class Groups {
   constructor(private readonly brokers: () => Brokers) {}
 
   /** Notes a member's request. */
-  heard(memberId: string, signal: AbortSignal): void {
+  heard(memberId: string, clientId: string, signal: AbortSignal): void {
     const signals = this.#presences.get(memberId)?.signals ?? [];
     if (signals.includes(signal)) return;
-    this.#presences.set(memberId, { signals: [...signals.filter(isOpen), signal], graceEndMs: 0, skippedMs: 0 });
+    this.#presences.set(memberId, {
+      clientId,
+      signals: [...signals.filter(isOpen), signal],
+      graceEndMs: 0,
+      skippedMs: 0,
+    });
+  }
+
+  /**
+   * Notes a fetch. It keeps up the grace of members with that client ID that were cut off, since librdkafka can need
+   * half a minute to dial its coordinator again, and fetches on meanwhile.
+   */
+  heardFetch(clientId: string): void {
+    const nowMs = systemClock.monotonicMs();
+    for (const presence of this.#presences.values()) {
+      const isAway = !presence.hasLeft && nowMs < presence.graceEndMs && !presence.signals.some(isOpen);
+      if (isAway && presence.clientId === clientId) {
+        presence.graceEndMs = nowMs + GRACE_MS;
+      }
+    }
   }
 
   /** Notes that the test has made something fail. */
@@ -162,7 +182,8 @@ export class Groups {
       return signals?.some(isOpen) === false && sessionEndMs <= systemClock.monotonicMs() + skippedMs + ms;
     };
     // Only time tells whether a member that was cut off is still there.
-    const isInDoubt = () => this.list().some(({ members }) => members.some((one) => isDue(one) && this.isConnected(one)));
+    const isInDoubt = () =>
+      this.list().some(({ members }) => members.some((one) => isDue(one) && this.isConnected(one)));
     await until(systemClock, () => !isInDoubt(), { intervalMs: 10 });
     const groups = this.list();
     await Promise.all(groups.map((group) => this.evict(group, group.members.filter(isDue))));

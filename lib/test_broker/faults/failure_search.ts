@@ -12,9 +12,9 @@ type Language = Params<"endSearch">["language"];
  */
 const REFUSALS: Readonly<Record<string, string>> = {
   Produce: "UNKNOWN_SERVER_ERROR",
-  OffsetCommit: "COORDINATOR_NOT_AVAILABLE",
-  TxnOffsetCommit: "COORDINATOR_NOT_AVAILABLE",
-  EndTxn: "COORDINATOR_NOT_AVAILABLE",
+  OffsetCommit: "COORDINATOR_LOAD_IN_PROGRESS",
+  TxnOffsetCommit: "COORDINATOR_LOAD_IN_PROGRESS",
+  EndTxn: "COORDINATOR_LOAD_IN_PROGRESS",
   ShareAcknowledge: "NOT_LEADER_OR_FOLLOWER",
 };
 /** The other requests that help to understand a failure. */

@@ -181,7 +181,7 @@ Deno.test("Aimed faults", async (t) => {
       "Produce UNKNOWN_SERVER_ERROR",
       "Produce lost",
       "Produce billing",
-      "OffsetCommit COORDINATOR_NOT_AVAILABLE",
+      "OffsetCommit COORDINATOR_LOAD_IN_PROGRESS",
       "OffsetCommit lost",
       "OffsetCommit billing",
     ]);
