@@ -3,7 +3,6 @@
 import {
   carryOut,
   confirmedPlan,
-  effectsOf,
   type Outcome,
   type Planner,
   previewOf,
@@ -27,13 +26,13 @@ export async function outcomeOf<Params>(
   params: Params,
 ): Promise<Outcome> {
   let plan = await planner(params);
-  const isAsked = plan.loss !== null && !options.yes;
-  if (isAsked) {
-    requireConsent(context, options, plan.loss!.question, effectsOf(plan));
-    plan = await confirmedPlan(planner, await previewOf(plan, params));
+  const preview = plan.loss !== null && !options.yes ? await previewOf(plan, params) : null;
+  if (preview !== null) {
+    requireConsent(context, options, plan.loss!.question, preview.effects);
+    plan = await confirmedPlan(planner, preview);
   }
   const outcome = await withProgress(context.terminal, (progress) => carryOut(plan, client, progress));
-  const isRead = new Set(isAsked ? effectsOf(plan) : []);
+  const isRead = new Set(preview?.effects);
   return { ...outcome, warnings: outcome.warnings?.filter((line) => !isRead.has(line)) };
 }
 

@@ -66,6 +66,7 @@ export const CI_FILES: Readonly<Record<string, number>> = {
   "tests/slow/metrics/bad_day_test.ts": 17,
   "tests/clients/console/dialogs_test.ts": 51,
   "tests/slow/security/lockout_test.ts": 6,
+  "tests/slow/cli/situations_test.ts": 45,
   "tests/slow/test_broker/aimed_faults_test.ts": 8,
   "tests/slow/test_broker/living_clients_test.ts": 12,
   "tests/slow/test_broker/security_test.ts": 6,

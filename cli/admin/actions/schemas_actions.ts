@@ -1,6 +1,7 @@
 /** Implements `kaas schemas`. */
 
 import { extname } from "node:path";
+import { valueFact } from "../../../lib/admin/operations/changes/basis.ts";
 import { RegistryClient, restPath, SCHEMA_TYPES } from "../../../lib/admin/schemas/client.ts";
 import { copyRegistry } from "../../../lib/admin/schemas/copy_registry.ts";
 import { differenceLines, readableText } from "../../../lib/admin/schemas/differences.ts";
@@ -128,6 +129,10 @@ export async function deleteSchemas(
   await perform(context, options, (client) => ({
     subject: `subject ${subject}`,
     loss: { question, effects: [] },
+    async basis() {
+      const versions = await RegistryClient.of(client).versions(subject).catch(ignoreMissing);
+      return [valueFact(`the list of versions of ${subject}`, versions)];
+    },
     async run() {
       const registry = RegistryClient.of(client);
       if (permanent) await registry.call("DELETE", path).catch(ignoreMissing);

@@ -55,11 +55,11 @@ export interface Changes {
   addPartitions: { topic: string; partitions: number };
   deleteTopic: { topic: string };
   /** The offset -1 is the end. */
-  deleteRecords: { cuts: (TopicPartition & { offset: number })[] };
-  /** A target without offsets is searched from `start` on. A preview pins the offsets, and what it may have missed. */
+  deleteRecords: { cuts: (Partitions & { offset: number })[] };
+  /** A target without offsets is searched. A preview pins the offsets, and what it may have missed. */
   eraseRecords: {
-    targets: (TopicPartition & { topicId?: string | undefined; offsets?: number[]; start?: number })[];
-    search?: Pick<Search, "filter" | "filterIn" | "timeZone" | "nowMs">;
+    targets: (Partitions & { topicId?: string | undefined; offsets?: number[] })[];
+    search?: Pick<Search, "filter" | "filterIn" | "from" | "at" | "timeZone" | "nowMs">;
     gaps?: { undecodedRecords: number; reasons: string[] };
   };
   undeleteTopic: {
@@ -82,7 +82,7 @@ export interface Changes {
     value: string | null;
     headers: [name: string, value: string][];
   };
-  resetOffsets: { group: string; topics: string[]; to: ResetTarget };
+  resetOffsets: { group: string; partitions: Partitions[]; to: ResetTarget };
   deleteGroup: { group: string };
   abortTransaction: Pick<Transaction, "transactionalId" | "startedAtMs">;
   abortHanging: TopicPartition & { startOffset: number };
@@ -109,7 +109,10 @@ export interface Preview {
   subject: string;
   effects: readonly string[];
   params: object;
-  state: string;
+  /** Goes back with the confirmation. A preview with an `estimate` gets old by itself. */
+  state: { id: string; subject: string; digest: string; estimate: number | null };
+  /** How it differs from the preview whose state was sent along. */
+  changes: readonly string[];
 }
 
 /** What the command of the same name prints. With `error`, it has not done everything. */
@@ -119,6 +122,8 @@ export interface Outcome {
   warnings: readonly string[];
   /** Whether it may have done more than it says, because an answer was lost. */
   isInDoubt?: boolean | undefined;
+  /** Whether the lines are meant to be filed. */
+  isReceipt?: boolean | undefined;
 }
 
 /** A permission. Without a name, on any topic. */
@@ -135,6 +140,12 @@ type Nothing = Record<string, never>;
 export interface TopicPartition {
   topic: string;
   partition: number;
+}
+
+/** One partition, or with null all that the topic has at the time of the preview. */
+interface Partitions {
+  topic: string;
+  partition: number | null;
 }
 
 /** What a user may do with a resource. A read-only console grants no changes. */
@@ -268,6 +279,8 @@ export interface TopicSummary {
 }
 
 export interface Topic extends TopicSummary {
+  /** Changes when records of any topic have been erased. */
+  erasures: number;
   rights: Right[];
   partitions: { partition: number; leader: number; replicas: readonly number[]; epoch: number; bytes: number | null }[];
 }

@@ -37,3 +37,15 @@ export function partitionsOf(topics: readonly TopicMetadata[]): TopicPartition[]
     )
   );
 }
+
+/** Replaces each item without a partition by one for each partition that its topic has now. @throws {CommandFailure} */
+export async function withAllPartitions<Item extends { readonly topic: string; readonly partition: number | null }>(
+  client: ClusterClient,
+  items: readonly Item[],
+): Promise<(Item & TopicPartition)[]> {
+  const open = new Set(items.filter(({ partition }) => partition === null).map(({ topic }) => topic));
+  const all = Map.groupBy(partitionsOf(await existingTopics(client, [...open])), ({ topic }) => topic);
+  return items.flatMap((item) =>
+    (item.partition === null ? all.get(item.topic)! : [{ partition: item.partition }]).map(({ partition }) => ({ ...item, partition }))
+  );
+}

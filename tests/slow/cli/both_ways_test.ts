@@ -19,7 +19,11 @@ import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 const t = { topic: "t" };
 const cuts = (offset) => ({ cuts: [0, 1].map((partition) => ({ ...t, partition, offset })) });
-const reset = (to, topics = ["t"]) => ({ group: "g", topics, to });
+const reset = (to, topics = ["t"]) => ({
+  group: "g",
+  partitions: topics.map((topic) => ({ topic, partition: null })),
+  to,
+});
 const setting = (setting, value) => ({ kind: "topic", name: "t", setting, value });
 const acl = (more) => ({
   acls: [aclOf({ principal: "User:bob", type: "topic", name: "t", operation: "Read", ...more })],
@@ -59,7 +63,7 @@ const STEPS = [
     "groups reset-offsets g --topic t --shift-by -10 --execute",
     "resetOffsets",
     reset({ kind: "shift", by: -10 }),
-    /t\/1 has no committed/,
+    /t +0 +30 +20.*1 offset reset/s,
   ],
   [
     "groups reset-offsets g --topic t --to-offset 15 --execute",

@@ -6,6 +6,8 @@ import type { HostAndPort } from "../../../base/ip_address.ts";
 export interface HostBroker {
   readonly isReadOnly: boolean;
   readonly registryUrl: string | null;
+  /** How many erasures this broker has been told of since its start. */
+  readonly erasures: number;
   /** This broker's listener for other brokers. */
   readonly listener: { readonly bound: HostAndPort; readonly advertised: HostAndPort; readonly hasTls: boolean };
   /** The key for inter-broker authentication. Null if the brokers use no authentication, authorizer or TLS. */

@@ -196,6 +196,7 @@ export class Gateway {
     return {
       isReadOnly,
       registryUrl,
+      erasures: this.broker.eraser.finishedCount,
       listener: { bound: listeners[at], advertised: advertised[at], hasTls },
       caCerts: authentication.tlsOf(name)?.knownIssuers ?? [],
       brokersKey: isOpen ? null : await secret.derive("brokers"),

@@ -6,9 +6,8 @@ import { CommandFailure, UsageError } from "../../../base/command_errors.ts";
 import { KafkaError } from "../../../base/errors.ts";
 import { collectGarbageIfGrown } from "../../../base/observability/garbage.ts";
 import { DiskError } from "../../../volume/disk/disk.ts";
-import { carryOut, confirmedPlan, previewOf } from "../../operations/changes/plan.ts";
-import { type Outcome } from "../api.ts";
 import { jsonReply, type Reply, type Task } from "../gateway/calls.ts";
+import { confirm, preview } from "./changes.ts";
 import { ConsoleUser } from "./console_user.ts";
 import { webFile } from "./files.ts";
 import { access } from "./operations/access.ts";
@@ -59,16 +58,11 @@ async function operate({ name, body, who, home }: Task & { kind: "operation" }, 
   if ("plan" in operation && home.isReadOnly) return jsonReply({ error: "this console is read-only" }, 403);
   const given = JSON.parse(body);
   const params = operation.input.parse(given) as never;
-  return await consoleUser.use(async (client) => {
-    if ("run" in operation) return streams.json(id, await operation.run(params, client, consoleUser));
-    const planner = (input: unknown) => operation.plan(input as never, client, consoleUser);
-    if (name.endsWith("/preview")) return streams.json(id, await previewOf(await planner(params), params));
-    const state = given.state;
-    const plan = await (state === undefined ? planner(params) : confirmedPlan(planner, { params, state }));
-    const { lines, warnings = [], failures = [], isInDoubt } = await carryOut(plan, client, () => {});
-    const outcome: Outcome = { ...failures.length > 0 && { error: failures.join("; ") }, lines, warnings, isInDoubt };
-    return streams.json(id, outcome);
-  });
+  if ("run" in operation) {
+    return streams.json(id, await consoleUser.use(async (client) => await operation.run(params, client, consoleUser)));
+  }
+  const request = { operation, params, state: given.state, consoleUser };
+  return streams.json(id, await (name.endsWith("/preview") ? preview(request) : confirm(request)));
 }
 
 async function answer(task: Task & { id: number }): Promise<Reply> {

@@ -37,14 +37,23 @@ export async function query<Name extends keyof Queries>(
   return await (await post(name, input, signal)).json();
 }
 
-export async function preview<Name extends keyof Changes>(name: Name, input: Changes[Name]): Promise<Preview> {
-  return await (await post(`${name}/preview`, input)).json();
+/** @param shown the preview that this one renews */
+export async function preview<Name extends keyof Changes>(
+  name: Name,
+  input: Changes[Name],
+  shown?: Preview,
+): Promise<Preview> {
+  return await (await post(`${name}/preview`, { ...input, state: shown?.state })).json();
 }
 
 /** Makes the change that was previewed, and refreshes all that is shown. */
 export function change(name: keyof Changes, { subject, params, state }: Preview): Promise<Outcome> {
   const doubt = `The answer was lost, so the change of ${subject} may have been made: check before you repeat it.`;
-  return post(name, { ...params, state }).then((response) => response.json())
+  const send = async (): Promise<Outcome> => await (await post(name, { ...params, state })).json();
+  // A confirmation that comes again gets its first outcome.
+  const again = (error: Error) =>
+    error instanceof Refusal ? Promise.reject(error) : send().catch(() => Promise.reject(error));
+  return send().catch(again)
     .catch((error: Error) => {
       const isInDoubt = !(error instanceof Refusal);
       return { error: isInDoubt ? `${doubt} ${error.message}` : error.message, lines: [], warnings: [], isInDoubt };

@@ -74,7 +74,8 @@ async function* follow(search: Search, found: Found, signal: AbortSignal): Async
   }
 }
 
-export function useSearch(search: Search) {
+/** @param erasures when this changes, the messages found so far may be gone */
+export function useSearch(search: Search, erasures: number) {
   const [found, setFound] = useState(NOTHING);
   const running = useRef<AbortController | null>(null);
   const stop = (error?: Error) => {
@@ -103,6 +104,6 @@ export function useSearch(search: Search) {
       removeEventListener("refresh", again);
       running.current?.abort();
     };
-  }, [search]);
+  }, [search, erasures]);
   return { found, stop: () => stop(), more: () => run(found) };
 }

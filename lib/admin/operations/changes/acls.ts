@@ -1,5 +1,6 @@
 /** Adds and removes ACLs. */
 
+import { identityFact, NO_BASIS } from "./basis.ts";
 import { CommandFailure, UsageError } from "../../../base/command_errors.ts";
 import { counted } from "../../../base/counted.ts";
 import { parseRange } from "../../../base/ip_address.ts";
@@ -36,6 +37,7 @@ export async function planAclCreation({ source, client }: AclTarget, params: Acl
   return {
     subject: subjectOf(acls),
     loss: await lockoutOf(client, { added: acls }),
+    basis: NO_BASIS,
     async run() {
       await source.create(acls);
       return {
@@ -99,6 +101,7 @@ export async function planAclRemoval(
     subject: subjectOf(doomed),
     loss: lockout ?? (isWide ? { question: `Remove ${counted(doomed.length, "ACL")}?`, effects: [] } : null),
     effects: aclLines(doomed),
+    basis: () => doomed.map((acl) => identityFact(`the ACL ${aclLines([acl]).at(-1)!.replace(/ +/g, " ").trim()}`, true)),
     async run() {
       await source.remove(doomed);
       return { result: doomed, lines: [`removed ${counted(doomed.length, "ACL")}`, ...aclLines(doomed)] };

@@ -1,10 +1,11 @@
 /** Makes and verifies backups. */
 
+import { type Fact, unlessHidden, valueFact } from "./basis.ts";
 import { listOf, type VerifiedStore } from "../../../backup/verdict.ts";
 import { counted } from "../../../base/counted.ts";
 import { sizeText, tableLines } from "../../../base/text_table.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
-import { runBackup, verifyServedBackup } from "../backup.ts";
+import { backupStatus, runBackup, verifyServedBackup } from "../backup.ts";
 import type { Outcome, Plan } from "./plan.ts";
 
 export interface BackupRun {
@@ -18,6 +19,7 @@ export function planBackup(client: ClusterClient, { acceptsLosses }: BackupRun):
       question: "Give up what the volume has lost?",
       effects: ["Records and topics that the volume has lost, and that cannot be healed, are given up for good."],
     },
+    basis: () => repositoryFacts(client),
     async run(progress) {
       const result = await runBackup(client, acceptsLosses, progress);
       const { id, bytes, uploadedBytes, problems } = result;
@@ -31,6 +33,10 @@ export function planBackup(client: ClusterClient, { acceptsLosses }: BackupRun):
   };
 }
 
+function repositoryFacts(client: ClusterClient): Promise<Fact[]> {
+  return backupStatus(client).then(({ url }) => [valueFact("the backup's repository", url)], unlessHidden);
+}
+
 export interface Verification {
   /** A base backup; null for all that a restore of the latest state needs. */
   readonly backup: string | null;
@@ -40,6 +46,7 @@ export function planVerification(client: ClusterClient, { backup }: Verification
   return {
     subject: backup === null ? "the backup" : `base backup ${backup}`,
     loss: null,
+    basis: () => repositoryFacts(client),
     run: async (progress) => verificationOutcome(await verifyServedBackup(client, backup, progress)),
   };
 }

@@ -1,9 +1,10 @@
 /** Erases single records for good. A filter stays in this process: the brokers get only offsets. */
 
+import { topicFacts } from "./basis.ts";
 import { CommandFailure } from "../../../base/command_errors.ts";
 import { counted } from "../../../base/counted.ts";
 import type { TopicPartition } from "../../../base/topic_partition.ts";
-import type { ClusterClient } from "../../../network/client/cluster_client.ts";
+import type { ClusterClient, TopicMetadata } from "../../../network/client/cluster_client.ts";
 import type { Leaders } from "../../../network/client/leaders.ts";
 import { LATEST, offsetsAt } from "../../../network/client/offsets.ts";
 import { partitionKey } from "../../../partition_state.ts";
@@ -45,6 +46,8 @@ export interface Erasure {
   readonly gaps?: Gaps | undefined;
 }
 
+const NOTHING_TO_ERASE = "No record is erased. This only completes an erasure that was interrupted.";
+
 /** Erases nothing if one partition refuses. The offsets are pinned, so a confirmation does not search again. */
 export async function planErasure(
   client: ClusterClient,
@@ -52,7 +55,8 @@ export async function planErasure(
   search?: OffsetSearch,
 ): Promise<Plan<Erasure>> {
   await refuseOlderBrokers(client);
-  const topicIds = await currentTopicIds(client, params.targets);
+  const found = await currentTopics(client, params.targets);
+  const topicIds = new Map(found.map(({ name, topicId }) => [name!, topicId]));
   const leaders = client.leaders();
   const { orders, gaps } = await ordersOf(leaders, params, search);
   const doomed = await validated(leaders, orders);
@@ -63,15 +67,16 @@ export async function planErasure(
     offsets,
   }));
   const topics = [...topicIds.keys()];
+  const loss = lossOf(orders, doomed);
   const unsearched = gaps.reasons.map((reason) => `the search is incomplete: ${reason}`);
   return {
     subject: `topic ${shortList(topics).join(", ")}`,
-    loss: lossOf(orders, doomed),
-    effects: unsearched.map((text) => `Note that ${text}.`),
+    loss,
+    effects: [...loss ? [] : [NOTHING_TO_ERASE], ...unsearched.map((text) => `Note that ${text}.`)],
     pinned: { targets, gaps },
-    basis: [...topicIds.values()],
+    basis: () => topicFacts(found),
     async run(progress) {
-      await currentTopicIds(client, targets);
+      await currentTopics(client, targets);
       // Also the partitions without offsets: a search no longer finds the records of an interrupted erasure.
       const { erased, failures } = await erase(client, leaders, orders, progress);
       const planned = new Map(doomed.map((one) => [partitionKey(one), one]));
@@ -86,6 +91,7 @@ export async function planErasure(
       return {
         result: receipt,
         lines: receiptLines(receipt),
+        isReceipt: true,
         failures: [...shortList([...new Set(failures)]), ...unfinished, ...unsearched],
       };
     },
@@ -101,12 +107,12 @@ async function refuseOlderBrokers(client: ClusterClient): Promise<void> {
   );
 }
 
-/** Returns the IDs by name. @throws {CommandFailure} if a target has another */
-async function currentTopicIds(client: ClusterClient, targets: readonly ErasureTarget[]): Promise<Map<string, string>> {
+/** @throws {CommandFailure} if a target has another topic's ID */
+async function currentTopics(client: ClusterClient, targets: readonly ErasureTarget[]): Promise<TopicMetadata[]> {
   const topics = await existingTopics(client, [...new Set(targets.map(({ topic }) => topic))]);
   const ids = new Map(topics.map(({ name, topicId }) => [name!, topicId]));
   const replaced = targets.find(({ topic, topicId = ids.get(topic) }) => topicId !== ids.get(topic));
-  if (replaced === undefined) return ids;
+  if (replaced === undefined) return topics;
   throw new CommandFailure(`topic ${replaced.topic} has been replaced by another with this name; nothing was erased`);
 }
 
@@ -160,8 +166,9 @@ function lossOf(orders: readonly EraseOrder[], doomed: readonly Erased[]): Loss 
   });
   const files = cutFileLines(doomed, "is removed");
   if (records.length + files.length === 0) return null;
+  const total = counted(recordCount(doomed), "record");
   return {
-    question: `Permanently erase ${counted(recordCount(doomed), "record")}?`,
-    effects: [...records, ...files, "No snapshot or backup can bring erased records back."],
+    question: `Permanently erase ${total}?`,
+    effects: [`This erases ${total}. No snapshot or backup can bring erased records back.`, ...records, ...files],
   };
 }

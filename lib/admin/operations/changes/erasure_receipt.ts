@@ -41,8 +41,6 @@ export function receiptLines({ isComplete, partitions, copies, unchecked }: Rece
   const erased = counted(recordCount(partitions), "record");
   const paragraphs = [
     [isComplete ? `Erased ${erased}.` : `The erasure is incomplete. It has covered at least ${erased}.`],
-    rows.length === 0 ? [] : tableLines(["TOPIC", "#PARTITION", "#RECORDS", "OFFSETS"], rows),
-    cutFileLines(partitions, "was removed"),
     copies.length === 0 ? [] : [
       "These copies may still have the bytes. The dates hold while the cluster runs with its present settings.",
       ...tableLines(
@@ -66,6 +64,9 @@ export function receiptLines({ isComplete, partitions, copies, unchecked }: Rece
       ...unchecked.map((text) => `The list of copies is incomplete: ${text}.`),
       "Topics that you may not describe, standbys, and copies that clients or the storage system have made are never listed.",
     ],
+    // These can be many, and must not push the copies out of sight.
+    rows.length === 0 ? [] : tableLines(["TOPIC", "#PARTITION", "#RECORDS", "OFFSETS"], rows),
+    cutFileLines(partitions, "was removed"),
   ];
   return paragraphs.flatMap((lines) => lines.length === 0 ? [] : ["", ...lines]).slice(1);
 }

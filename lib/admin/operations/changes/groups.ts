@@ -1,5 +1,6 @@
 /** Resets the offsets of a group without members, and deletes groups. */
 
+import { type Fact, readTopicFacts, unlessHidden, valueFact } from "./basis.ts";
 import { CommandFailure } from "../../../base/command_errors.ts";
 import { counted } from "../../../base/counted.ts";
 import { ErrorCode } from "../../../base/errors.ts";
@@ -12,7 +13,7 @@ import { EARLIEST, LATEST, offsetsAt } from "../../../network/client/offsets.ts"
 import { partitionKey } from "../../../partition_state.ts";
 import { commitOffsets, committedOffsets, deleteGroup, describeGroup, OffsetsRefused } from "../groups.ts";
 import { setStartOffsets, sharePositions } from "../queues/share_offsets.ts";
-import { type Plan, shortList, StalePreview } from "./plan.ts";
+import { type Plan, shortList } from "./plan.ts";
 
 /** The position to reset offsets to. `offsets` has one for each partition, in their order. */
 export type ResetTarget =
@@ -46,9 +47,13 @@ export async function planReset(
   const type = await typeOfEmptyGroup(client, params);
   const positions = type === null ? [] : await (type === "share" ? sharePositions : committedOffsets)(client, group);
   const committed = new Map(positions.map((one) => [partitionKey(one), one.offset]));
-  const partitions = (params.partitions ?? positions).map(({ topic, partition }) => ({ topic, partition }));
-  if (partitions.length === 0) throw new CommandFailure("the group has no offsets; name its topics");
-  if (to.kind === "offsets" && to.offsets.length !== partitions.length) throw new StalePreview();
+  const named = (params.partitions ?? positions).map(({ topic, partition }) => ({ topic, partition }));
+  if (named.length === 0) throw new CommandFailure("the group has no offsets; name its topics");
+  if (to.kind === "offsets" && to.offsets.length !== named.length) throw new CommandFailure("give one offset for each partition");
+  const partitions = named.filter((key) => to.kind !== "shift" || committed.has(partitionKey(key)));
+  if (partitions.length === 0) {
+    throw new CommandFailure(`${shortList(named.map(partitionKey)).join(", ")} has no committed offset to shift`);
+  }
   const at = (timestamp: number) => offsetsAt(client.leaders(), partitions, timestamp);
   const starts = await at(EARLIEST);
   const ends = await at(LATEST);
@@ -56,9 +61,6 @@ export async function planReset(
   const inLog = (offset: Int64, index: number) => Math.min(Math.max(Number(offset), starts[index]), ends[index]);
   const resets = partitions.map((key, index): Reset => {
     const currentOffset = committed.get(partitionKey(key)) ?? null;
-    if (to.kind === "shift" && currentOffset === null) {
-      throw new CommandFailure(`${partitionKey(key)} has no committed offset to shift`);
-    }
     const wanted = wantedOffset(to, { index, currentOffset, start: starts[index], end: ends[index], times });
     return { ...key, currentOffset, newOffset: inLog(wanted, index) };
   });
@@ -75,6 +77,10 @@ export async function planReset(
       `The group would read ${counted(total(-1), "record")} again, and skip ${total(1)}.`,
     ],
     pinned: { ...params, partitions, to: { kind: "offsets", offsets: resets.map(({ newOffset }) => newOffset) } },
+    basis: async () => [
+      ...await readTopicFacts(client, partitions.map(({ topic }) => topic)),
+      ...resets.map((one) => offsetFact(group, one, one.currentOffset)),
+    ],
     async run() {
       const offsets = resets.map((one) => ({ ...one, offset: one.newOffset }));
       const refusal = await (type === "share" ? setStartOffsets : commitOffsets)(client, group, offsets)
@@ -85,6 +91,10 @@ export async function planReset(
       return { result, lines, failures: refusal ? [refusal.message] : [] };
     },
   };
+}
+
+function offsetFact(group: string, key: TopicPartition, offset: Int64 | null): Fact {
+  return valueFact(`the offset of group ${group} in ${partitionKey(key)}`, offset);
 }
 
 function resetLines(resets: readonly Reset[]): string[] {
@@ -145,6 +155,11 @@ export function planGroupDeletion(client: ClusterClient, { groups }: GroupDeleti
     subject: `group ${shortList(groups).join(", ")}`,
     loss: null,
     effects: ["The committed offsets are deleted too. That cannot be undone."],
+    async basis() {
+      const offsetsOf = async (group: string) =>
+        (await committedOffsets(client, group).catch(unlessHidden)).map((one) => offsetFact(group, one, one.offset));
+      return (await Array.fromAsync(groups, offsetsOf)).flat();
+    },
     async run() {
       const result = await Array.fromAsync(groups, async (groupId) => {
         const error = await deleteGroup(client, groupId).then(() => null, (error: Error) => error.message);

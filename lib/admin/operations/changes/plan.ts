@@ -7,6 +7,7 @@ import { CommandFailure } from "../../../base/command_errors.ts";
 import { KafkaError } from "../../../base/errors.ts";
 import { exactJson } from "../../../base/int64.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
+import { differences, type Fact } from "./basis.ts";
 
 /** What an operation has done, in lines for people. */
 export interface Outcome {
@@ -18,6 +19,8 @@ export interface Outcome {
   readonly failures?: readonly string[];
   /** Whether it may have done more than it says. */
   readonly isInDoubt?: boolean;
+  /** Whether the lines are meant to be filed. */
+  readonly isReceipt?: boolean;
 }
 
 /** @param fraction of the work that is done, if that is known */
@@ -28,23 +31,35 @@ export interface Loss {
   readonly question: string;
   /** What goes. */
   readonly effects: readonly string[];
-  /** Whether the effects have figures that follow the traffic. A confirmation then holds while the question does. */
-  readonly isEstimate?: boolean;
+  /** The part of that whose figures follow the traffic. */
+  readonly estimate?: Estimate | undefined;
+}
+
+/** Figures that change while a person reads them. A confirmation holds unless `count` grows much. */
+export interface Estimate {
+  readonly lines: readonly string[];
+  /** How many records or copies go. */
+  readonly count: number;
 }
 
 export interface Plan<Params = never> {
   /** What the change applies to, such as `group billing`. */
   readonly subject: string;
+  /** Which part of that, where the parameters have left it open. */
+  readonly scope?: readonly string[];
   /** Null if no record, copy of records or access to the cluster goes, and nothing that the parameters do not name. */
   readonly loss: Loss | null;
   /** Each other lasting effect that the parameters do not spell out. */
   readonly effects?: readonly string[];
-  /** Effects whose figures follow the traffic, so that a confirmation holds when they change. */
-  readonly estimates?: readonly string[];
+  /** For a change that needs no question. */
+  readonly estimate?: Estimate | undefined;
   /** The parameters with what moves replaced by its present value, such as the end of a log by an offset. */
   readonly pinned?: Params;
-  /** What else must stay as it is, such as the ID of a topic. */
-  readonly basis?: unknown;
+  /**
+   * What must stay as it is between a preview and its confirmation. Where the planner has read a fact, this returns that
+   * reading. It looks up only the others, so that a change without a preview asks for nothing more.
+   */
+  basis(): readonly Fact[] | Promise<readonly Fact[]>;
   /** Call it through {@link carryOut}. @throws {CommandFailure | KafkaError} if nothing was done */
   run(progress: Progress): Promise<Outcome>;
 }
@@ -52,18 +67,31 @@ export interface Plan<Params = never> {
 /** Throws `UsageError`, `CommandFailure` or `KafkaError` to refuse. */
 export type Planner<Params> = (params: Params) => Plan<Params> | Promise<Plan<Params>>;
 
+/** What a confirmation agrees to. */
+export interface PlanState {
+  readonly basis: readonly Fact[];
+  /** Of all that was shown, except estimates. */
+  readonly digest: string;
+  /** Null if the plan has none. */
+  readonly estimate: number | null;
+}
+
 /** What a person is shown, and the state that it was made from. */
 export interface Preview<Params> {
   readonly subject: string;
   readonly effects: readonly string[];
   readonly params: Params;
-  readonly state: string;
+  readonly state: PlanState;
 }
+
+/** An estimate may grow to this multiple of what was shown. */
+const MAX_GROWTH = 1.5;
+const ESTIMATED = "These figures are estimates. If they grow by more than half before you confirm, nothing is changed.";
 
 /** The cluster has changed since a preview was made. */
 export class StalePreview extends CommandFailure {
-  constructor() {
-    super("nothing was changed, because the cluster is no longer as it was shown");
+  constructor(readonly changes: readonly string[]) {
+    super(`nothing was changed, because the cluster is no longer as it was shown: ${changes.join("; ")}`);
   }
 }
 
@@ -73,20 +101,37 @@ export function jointLoss(parts: readonly (Loss | null)[]): Loss | null {
   return losses.length === 0 ? null : {
     question: losses.map(({ question }) => question).join(" "),
     effects: losses.flatMap(({ effects }) => effects),
-    isEstimate: losses.some(({ isEstimate }) => isEstimate),
+    estimate: jointEstimate(losses.map(({ estimate }) => estimate)),
   };
 }
 
-/** Returns all that a person should read before the plan runs. */
-export function effectsOf({ loss, effects = [], estimates = [] }: Plan<unknown>): string[] {
-  return [...loss?.effects ?? [], ...effects, ...estimates];
+function jointEstimate(parts: readonly (Estimate | undefined)[]): Estimate | undefined {
+  const all = parts.filter((one) => one !== undefined);
+  if (all.length === 0) return undefined;
+  return { lines: all.flatMap(({ lines }) => lines), count: all.reduce((sum, { count }) => sum + count, 0) };
 }
 
 export async function previewOf<Params>(plan: Plan<Params>, params: Params): Promise<Preview<Params>> {
-  const { subject, loss, effects = [], basis = null, pinned = params } = plan;
-  const confirmed = exactJson([loss?.isEstimate ? loss.question : loss, effects, basis]);
-  const digest = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(confirmed));
-  return { subject, effects: effectsOf(plan), params: pinned, state: new Uint8Array(digest).toHex() };
+  const { subject, scope = [], loss, effects = [], pinned = params } = plan;
+  const estimate = jointEstimate([loss?.estimate, plan.estimate]);
+  const certain = exactJson([scope, loss?.question ?? null, loss?.effects ?? [], effects]);
+  const digest = new Uint8Array(await crypto.subtle.digest("SHA-256", new TextEncoder().encode(certain))).toHex();
+  return {
+    subject,
+    effects: [...scope, ...estimate?.lines ?? [], ...loss?.effects ?? [], ...effects, ...estimate ? [ESTIMATED] : []],
+    params: pinned,
+    state: { basis: await plan.basis(), digest, estimate: estimate?.count ?? null },
+  };
+}
+
+/** Says what a person who has read the first state must be told about the second. */
+export function changesBetween(shown: PlanState, present: PlanState): string[] {
+  const facts = differences(shown.basis, present.basis);
+  if (facts.length > 0) return shortList(facts, 5);
+  if ((present.estimate ?? 0) > MAX_GROWTH * (shown.estimate ?? 0)) {
+    return [`the estimate of what goes has grown from ${shown.estimate ?? 0} to ${present.estimate}`];
+  }
+  return shown.digest === present.digest ? [] : ["the change would have other effects now"];
 }
 
 /** Plans again what a person has confirmed. @throws {StalePreview} if that would now do something else */
@@ -95,7 +140,8 @@ export async function confirmedPlan<Params>(
   { params, state }: Pick<Preview<Params>, "params" | "state">,
 ): Promise<Plan<Params>> {
   const plan = await planner(params);
-  if ((await previewOf(plan, params)).state !== state) throw new StalePreview();
+  const changes = changesBetween(state, (await previewOf(plan, params)).state);
+  if (changes.length > 0) throw new StalePreview(changes);
   return plan;
 }
 
@@ -118,8 +164,11 @@ export async function carryOut(
     return { result: null, lines: [], failures: [error.message] };
   });
   if (!outcome.failures?.length || client?.connectionFailures === before) return outcome;
-  const doubt = `an answer was lost, so the change of ${plan.subject} may have been made: check before you repeat it`;
-  return { ...outcome, failures: [doubt, ...outcome.failures], isInDoubt: true };
+  return { ...outcome, failures: [doubtAbout(plan.subject), ...outcome.failures], isInDoubt: true };
+}
+
+export function doubtAbout(subject: string): string {
+  return `an answer was lost, so the change of ${subject} may have been made: check before you repeat it`;
 }
 
 /** Names the first few of many things. */

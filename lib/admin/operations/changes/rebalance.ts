@@ -1,5 +1,6 @@
 /** Sets the balance policy, and waits until the partitions have moved. */
 
+import { valueFact } from "./basis.ts";
 import { systemClock, until } from "../../../base/clock.ts";
 import { CommandFailure } from "../../../base/command_errors.ts";
 import { counted } from "../../../base/counted.ts";
@@ -24,6 +25,7 @@ export function planRebalance(placement: Placement, params: Rebalance): Plan {
       ...params.by ? [`From now on, the cluster balances by ${measure}, also when brokers join or leave.`] : [],
       ...release ? ["All leaders that were chosen by hand are forgotten."] : [],
     ],
+    basis: async () => [valueFact("the balance policy", (await placement.rebalance({ dryRun: true })).by)],
     async run(progress) {
       const plan = await placement.rebalance({ by: params.by, release, dryRun });
       let reason = "";

@@ -1,5 +1,6 @@
 /** Deletes the oldest records of partitions. */
 
+import { topicFacts } from "./basis.ts";
 import { CommandFailure } from "../../../base/command_errors.ts";
 import { counted } from "../../../base/counted.ts";
 import { ErrorCode, isRetriable } from "../../../base/errors.ts";
@@ -49,7 +50,7 @@ export async function planRecordDeletion(client: ClusterClient, params: RecordDe
       effects: cuts.map((cut) => `${partitionKey(cut)}: the records before offset ${cut.offset} are deleted`),
     },
     pinned: { cuts: pinned },
-    basis: topics.map(({ topicId }) => topicId),
+    basis: () => topicFacts(topics),
     async run(progress) {
       const { done, failures } = await deleteRecords(client, cuts);
       const removal = await removeBytes(client, done, progress);

@@ -1,5 +1,6 @@
 /** Brings topics back: undeletes them, or clones or restores them from the volume or a backup. */
 
+import { identityFact, readTopicFacts, topicFacts } from "./basis.ts";
 import { omissionLines } from "../../../backup/verdict.ts";
 import { ACCEPT_DATA_LOSS } from "../../../base/advice.ts";
 import { CommandFailure, UsageError } from "../../../base/command_errors.ts";
@@ -90,8 +91,8 @@ export async function planUndeletion(client: ClusterClient, params: Undeletion):
       ...isTaken ? [`The present ${newName} is deleted.`] : [],
       LIFTED_RETENTION,
     ],
-    estimates: dropped,
-    basis: isTaken ? present.topicId : null,
+    estimate: isTaken ? { lines: dropped, count: count?.count ?? 0 } : undefined,
+    basis: () => [identityFact(`the deleted topic ${topic}`, order.topicId), ...topicFacts([present])],
     async run(progress) {
       const result = await undeleteTopic(client, order, progress);
       const left = counted(result.leftGroupCount, "group");
@@ -183,11 +184,8 @@ export async function planCopy(client: ClusterClient, params: Copy): Promise<Pla
     subject: `topic ${topic}`,
     loss: !replaced || isDryRun ? null : {
       question: `Replace ${topic}?`,
-      effects: [
-        `The present ${topic} is deleted, and its groups go back to the restored offsets.`,
-        ...droppedLines(trial!.report),
-      ],
-      isEstimate: true,
+      effects: [`The present ${topic} is deleted, and its groups go back to the restored offsets.`],
+      estimate: { lines: droppedLines(trial!.report), count: count?.count ?? 0 },
     },
     effects: [
       ..."backup" in from && from.backup ? [`What was written after base backup ${from.backup} is left out.`] : [],
@@ -196,7 +194,11 @@ export async function planCopy(client: ClusterClient, params: Copy): Promise<Pla
       ...endangered,
       LIFTED_RETENTION,
     ],
-    basis: replaced?.topicId,
+    basis: async () => [
+      ...topicFacts(topics),
+      ...await readTopicFacts(client, replaces || "backup" in from || from.snapshot !== null ? [] : [topic]),
+      ...trial && "snapshot" in trial.report ? [identityFact("the snapshot", trial.report.snapshot)] : [],
+    ],
     async run(progress) {
       const done = isDryRun ? trial! : await attempt(false, progress);
       const warnings = [...done.warnings ?? [], ...endangered];

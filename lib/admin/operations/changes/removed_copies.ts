@@ -31,7 +31,10 @@ export async function removedCopies(client: ClusterClient, change: Change): Prom
   }
   return lines.length === 0 ? null : {
     question: "Permanently delete these copies?",
-    effects: ["These copies are deleted for good:", ...shortList(lines).map((line) => `- ${line}`)],
-    isEstimate: true,
+    effects: [],
+    estimate: {
+      lines: ["These copies are deleted for good:", ...shortList(lines).map((line) => `- ${line}`)],
+      count: lines.length,
+    },
   };
 }

@@ -68,6 +68,7 @@ export async function removedRecords(
   const byTopic = await limitsOfTopics(client, topics, change);
   const losses = new Map<string, string[]>();
   const limits = new Set<string>();
+  let lostInAll = 0;
   for (const topic of topics) {
     const name = topic.name!;
     const lose = (line: string) => losses.set(name, [...losses.get(name) ?? [], `${name}: ${line}`]);
@@ -85,6 +86,7 @@ export async function removedRecords(
         : total
         ? `up to ${counted(total, "record")}`
         : "an unknown number";
+      lostInAll += lost ?? total ?? 0;
       if (lost === 0) limits.add(`From now on, records ${text} are deleted for good.`);
       else lose(`records ${text} are deleted for good, which is ${amount}.`);
     }
@@ -98,8 +100,8 @@ export async function removedRecords(
     }
   }
   const names = shortList([...losses.keys()]).join(", ");
-  const effects = [...shortList([...losses.values()].flat(), 20), BY_SEGMENT];
-  const loss = losses.size === 0 ? null : { question: `Delete records of ${names}?`, effects, isEstimate: true };
+  const estimate = { lines: shortList([...losses.values()].flat(), 20), count: lostInAll };
+  const loss = losses.size === 0 ? null : { question: `Delete records of ${names}?`, effects: [BY_SEGMENT], estimate };
   return { loss, limits: loss ? [] : [...limits] };
 }
 

@@ -1,5 +1,6 @@
 /** Changes settings and quotas. */
 
+import { type Fact, readTopicFacts, unlessHidden, valueFact } from "./basis.ts";
 import { UsageError } from "../../../base/command_errors.ts";
 import { parseAddress } from "../../../base/ip_address.ts";
 import { withoutUnit } from "../../../base/units.ts";
@@ -56,11 +57,12 @@ export async function planSettings(
   const change = { resources, changes };
   const { loss: records, limits } = await removedRecords(client, change);
   const loss = jointLoss([records, await removedCopies(client, change)]);
-  const effects = limits.concat(loss?.effects ?? []);
+  const effects = [...limits, ...loss?.estimate?.lines ?? [], ...loss?.effects ?? []];
   return {
     subject: shortList(resources.map(resourceText)).join(", "),
     loss: isDryRun ? null : loss,
     effects: limits,
+    basis: () => settingFacts(client, resources, changes),
     async run() {
       const { done, failures } = await forEachItem(resources, async (resource) => {
         if (!isDryRun) await alterConfigs(client, resource, changes, false);
@@ -70,6 +72,19 @@ export async function planSettings(
       return { result: done, lines, warnings: done.length > 0 ? effects : [], failures };
     },
   };
+}
+
+async function settingFacts(
+  client: ClusterClient,
+  resources: readonly Resource[],
+  changes: ReadonlyMap<string, string | null>,
+): Promise<Fact[]> {
+  const topics = resources.filter(({ type }) => type === ResourceType.topic).map(({ name }) => name);
+  const values = (await describeConfigs(client, resources).catch(unlessHidden)).flatMap(({ resource, configs }) =>
+    configs.filter(({ name }) => changes.has(name))
+      .map(({ name, value }) => valueFact(`${name} of ${resourceText(resource)}`, value))
+  );
+  return [...await readTopicFacts(client, topics), ...values];
 }
 
 /** A broker removes any name without a word, which would hide a typing error. */
@@ -117,8 +132,13 @@ export function planQuotas(client: ClusterClient, params: QuotaAlteration): Plan
     return nameProblem(type === "user" ? "user" : "client ID", name) ?? [];
   });
   if (problems.length > 0) throw new UsageError(problems);
+  const whose = Object.entries(holder).map(([type, name]) => `${type} ${name ?? "*"}`).join(", ");
   return {
-    subject: `the quotas of ${Object.entries(holder).map(([type, name]) => `${type} ${name ?? "*"}`).join(", ")}`,
+    subject: `the quotas of ${whose}`,
+    basis: async () =>
+      (await describeQuotas(client, holder).catch(unlessHidden))
+        .filter((one) => changes.has(one.quota) && Object.keys(one.holder).length === Object.keys(holder).length)
+        .map(({ quota, value }) => valueFact(`${quota} of ${whose}`, value)),
     loss: null,
     effects: sets ? [] : ["A default applies instead, if there is one."],
     async run() {

@@ -1,8 +1,9 @@
 /** Creates and deletes snapshots. */
 
+import { identityFact, NO_BASIS, unlessHidden } from "./basis.ts";
 import { sizeText } from "../../../base/text_table.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
-import { createSnapshot, deleteSnapshot, holeLines, snapshotContent } from "../snapshots.ts";
+import { createSnapshot, deleteSnapshot, holeLines, listSnapshots, snapshotContent } from "../snapshots.ts";
 import { forEachItem, type Plan } from "./plan.ts";
 
 export interface SnapshotCreation {
@@ -15,6 +16,7 @@ export function planSnapshot(client: ClusterClient, params: SnapshotCreation): P
   return {
     subject: params.name === null ? "the snapshots" : `snapshot ${params.name}`,
     loss: null,
+    basis: NO_BASIS,
     async run(progress) {
       const result = await createSnapshot(client, params, progress);
       return {
@@ -37,6 +39,11 @@ export function planSnapshotDeletion(client: ClusterClient, { snapshots }: Snaps
     loss: {
       question: `Permanently delete ${snapshots.join(", ")}?`,
       effects: ["Records that only the snapshot still has are gone for good. Topics and clones keep theirs."],
+    },
+    async basis() {
+      const all = await listSnapshots(client).catch(unlessHidden);
+      const idOf = (given: string) => all.find(({ id, name }) => id === given || name === given)?.id;
+      return snapshots.map((given) => identityFact(`snapshot ${given}`, idOf(given)));
     },
     async run() {
       const { done, failures } = await forEachItem(snapshots, (snapshot) => deleteSnapshot(client, snapshot));

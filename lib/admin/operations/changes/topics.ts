@@ -1,5 +1,6 @@
 /** Creates, alters and deletes topics. */
 
+import { identityFact, NO_BASIS, topicFacts } from "./basis.ts";
 import { recoveryCopyLines } from "../../../backup/snapshots/recovery_copies.ts";
 import { CommandFailure } from "../../../base/command_errors.ts";
 import { counted } from "../../../base/counted.ts";
@@ -19,7 +20,7 @@ import { existingTopics } from "../partitions.ts";
 import { listDeletedTopics, purgeTopic } from "../snapshots.ts";
 import { forEachItem, jointLoss, type Plan, shortList } from "./plan.ts";
 import { remainingCopies } from "./remaining_copies.ts";
-import { movedKeys } from "./removed_records.ts";
+import { endangeredRecords, movedKeys } from "./removed_records.ts";
 import { configsOf, planSettings, type SettingChanges, type Settings } from "./settings.ts";
 
 interface TopicResult {
@@ -52,6 +53,9 @@ export function planTopicCreation(client: ClusterClient, params: TopicCreation):
   return {
     subject: subjectOf(params.topics),
     loss: null,
+    effects: endangeredRecords(configs).map((text) => `Records ${text} are deleted for good.`),
+    // The brokers refuse a name that is taken.
+    basis: NO_BASIS,
     async run() {
       const { topics } = await client.controller(createTopicsRequest, createTopicsResponse, {
         topics: params.topics.map((name) => ({ name, numPartitions, replicationFactor, assignments: [], configs })),
@@ -106,7 +110,7 @@ export async function planTopicAlteration(
       ...settings?.effects ?? [],
       ...grows ? ["Keys will map to other partitions than before. Partitions cannot be removed."] : [],
     ],
-    basis: [topic?.topicId ?? null, settings?.basis ?? null],
+    basis: async () => [...topicFacts(topic ? [topic] : []), ...await settings?.basis() ?? []],
     async run(progress) {
       const altered = await settings?.run(progress);
       if (altered?.failures?.length) return { ...altered, result: { topic: name } };
@@ -153,7 +157,7 @@ export async function planTopicDeletion(client: ClusterClient, params: TopicDele
         ...recoveryCopyLines([], earlier),
       ],
     },
-    basis: present.map(({ topicId }) => topicId),
+    basis: () => topicFacts(found),
     async run() {
       const { responses } = await client.controller(deleteTopicsRequest, deleteTopicsResponse, {
         topics: present.map(({ name }) => ({ name, topicId: ZERO_UUID })),
@@ -200,6 +204,7 @@ export function planTopicPurge(client: ClusterClient, { topic, topicId }: TopicP
         `${topic} can no longer be undeleted. Its space is freed, unless a snapshot or a clone shares its files.`,
       ],
     },
+    basis: () => [identityFact(`the deleted topic ${topic}`, topicId)],
     async run() {
       const isPurged = await purgeTopic(client, { topic, topicId }) > 0;
       if (!isPurged) return { result: [], lines: [], failures: [`the deleted topic ${topic} is no longer kept`] };

@@ -1,5 +1,6 @@
 /** Aborts transactions. */
 
+import { identityFact, readTopicFacts } from "./basis.ts";
 import { CommandFailure } from "../../../base/command_errors.ts";
 import { ErrorCode } from "../../../base/errors.ts";
 import type { TopicPartition } from "../../../base/topic_partition.ts";
@@ -45,6 +46,7 @@ export async function planAbort(client: ClusterClient, params: TransactionAbort)
       effects: ["The transaction's records are discarded, and its producer is fenced."],
     },
     pinned: { transactionalId: id, startedAtMs },
+    basis: () => [identityFact(`transaction ${id}`, startedAtMs)],
     async run() {
       // The first request only begins the abort. The second makes the coordinator forget how the transaction has ended.
       await fence((errorCode) => errorCode !== ErrorCode.CONCURRENT_TRANSACTIONS);
@@ -73,6 +75,7 @@ export function planHangingAbort(client: ClusterClient, params: HangingAbort): P
   return {
     subject: what,
     loss: { question: `Abort ${what}?`, effects: ["The transaction's records in this partition are discarded."] },
+    basis: () => readTopicFacts(client, [topic]),
     run: () => abortHanging(client, { topic, partition }, startOffset).then(() => aborted(what)),
   };
 }

@@ -1,5 +1,6 @@
 /** Creates and deletes users, and changes their passwords. */
 
+import { identityFact } from "./basis.ts";
 import { CommandFailure, UsageError } from "../../../base/command_errors.ts";
 import { ErrorCode } from "../../../base/errors.ts";
 import { BrokerRefusal } from "../../../network/client/broker_refusal.ts";
@@ -40,6 +41,7 @@ export async function planPassword(users: Users, acls: AclSource, params: Passwo
       "The former password stops working, also in the files that have it, such as admin.properties.",
       "Open connections and delegation tokens go on.",
     ],
+    basis: () => [identityFact(`user ${user}`, users.mechanisms.get(user))],
     async run() {
       await storePassword(users, user, params.password());
       const lines = [`${isNew ? "Created user" : "Changed the password of"} ${user}.`];
@@ -74,6 +76,7 @@ export async function planUserDeletion(
     subject: `user ${user}`,
     loss: await lockoutOf(client, { deletedUser: user }),
     effects: ["The user's connections and delegation tokens end. Their ACLs stay."],
+    basis: () => [identityFact(`user ${user}`, mechanisms)],
     async run() {
       for (const mechanism of mechanisms) await users.alter(user, mechanism, null);
       return { result: { user }, lines: [`Deleted user ${user}.`] };

@@ -72,6 +72,7 @@ export function finishErasureHandler(broker: Broker): CheckingHandler<FinishRequ
     // Work that another client has begun may predate this client's erasure.
     handle: ({ topic }, { connectionId }) =>
       work.poll(broker.clock, `${connectionId} ${topic}`, async () => {
+        broker.eraser.finishedCount++;
         if (!await broker.scrubWals()) {
           throw new KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, "a write-ahead log could not be emptied");
         }

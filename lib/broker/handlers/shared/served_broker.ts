@@ -76,7 +76,7 @@ export interface Broker {
   readonly cluster: Cluster;
   readonly topics: Topics;
   readonly partitions: Partitions;
-  readonly eraser: Pick<RecordEraser, "erase" | "catchUp">;
+  readonly eraser: Pick<RecordEraser, "erase" | "catchUp" | "finishedCount">;
   /** See `WalSweeper.scrub`. */
   scrubWals(): Promise<boolean>;
   readonly producerIds: ProducerIds;

@@ -31,6 +31,8 @@ export interface RecordEraserOptions extends Pick<Platform, "clock" | "logger"> 
 }
 
 export class RecordEraser {
+  /** How often a client has reported the end of an erasure, anywhere in the cluster. */
+  finishedCount = 0;
   readonly #erasing = new KeyedMutex();
   /** When the next attempt in the background may begin, in monotonic ms. */
   readonly #nextAttemptMs = new WeakMap<Partition, number>();

@@ -205,7 +205,7 @@ export const CONSOLE_ROWS: Readonly<Record<keyof Operations, readonly Row[]>> = 
   group: [{ input: { group: "billing" }, reads: [READ.group("billing")] }],
   lagHistory: [{ input: { group: "audit" }, reads: [READ.group("audit"), READ.topic("orders")], shows: /"lag":/ }],
   resetOffsets: [{
-    input: { group: "billing", topics: ["orders"], to: { kind: "earliest" } },
+    input: { group: "billing", partitions: [{ topic: "orders", partition: null }], to: { kind: "earliest" } },
     writes: [WRITE.offsets("billing"), WRITE.offsetsIn("orders")],
   }],
   deleteGroup: [{ input: { group: "billing" }, writes: [WRITE.groupDeletion("billing")] }],

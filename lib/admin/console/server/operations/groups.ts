@@ -8,10 +8,10 @@ import { planGroupDeletion, planReset } from "../../../operations/changes/groups
 import { stillSecondsIn, totalLag, verdictOf } from "../../../operations/group_progress.ts";
 import { type GroupReport, groupReport } from "../../../operations/group_report.ts";
 import { listGroups } from "../../../operations/groups.ts";
-import { existingTopics, partitionsOf } from "../../../operations/partitions.ts";
+import { withAllPartitions } from "../../../operations/partitions.ts";
 import { brokerStatus, nullIfUnknown, nullIfUnreachable, probePartitions } from "../../../operations/status.ts";
 import { type TopicPartition } from "../../api.ts";
-import { byName, change, list, offset, query, text } from "./operation.ts";
+import { byName, change, index, list, offset, query, text } from "./operation.ts";
 
 const target = z.discriminatedUnion("kind", [
   z.object({ kind: z.enum(["earliest", "latest"]) }),
@@ -90,12 +90,9 @@ export const groups = {
   }),
 
   resetOffsets: change(
-    { group: text, topics: list(text), to: target },
-    async ({ group, topics, to }, client) => {
-      const partitions = partitionsOf(await existingTopics(client, topics));
-      const plan = await planReset(client, { group, partitions, to, mustExist: true });
-      return { ...plan, pinned: { group, topics, to: plan.pinned!.to } };
-    },
+    { group: text, partitions: list(z.object({ topic: text, partition: index.nullable() })), to: target },
+    async ({ partitions, ...params }, client) =>
+      planReset(client, { ...params, partitions: await withAllPartitions(client, partitions), mustExist: true }),
   ),
   deleteGroup: change({ group: text }, ({ group }, client) => planGroupDeletion(client, { groups: [group] })),
 };

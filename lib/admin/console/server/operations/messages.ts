@@ -1,18 +1,20 @@
 /** Reading and writing messages. */
 
+import { readTopicFacts } from "../../../operations/changes/basis.ts";
 import * as z from "zod";
 import { systemClock, systemRandom } from "../../../../base/clock.ts";
 import { CommandFailure } from "../../../../base/command_errors.ts";
 import type { ClusterClient } from "../../../../network/client/cluster_client.ts";
 import { RecordWriter } from "../../../../network/client/record_writer.ts";
 import { planErasure } from "../../../operations/changes/erase_records.ts";
-import { existingTopics } from "../../../operations/partitions.ts";
+import { existingTopics, withAllPartitions } from "../../../operations/partitions.ts";
 import { schemaMarker } from "../../../records/line_schemas.ts";
 import { searchFor } from "../../../records/matching_offsets.ts";
 import { Placement } from "../../../records/placement.ts";
 import { RegistryClient } from "../../../schemas/client.ts";
 import { RecordDecoder } from "../../../schemas/record_decoder.ts";
 import type { ConsoleUser } from "../console_user.ts";
+import { searchLines, startsOf } from "../messages/erased_matches.ts";
 import { filterOf, readMessage, searchStep, type Source } from "../messages/search.ts";
 import { change, index, list, offset, query, text, topicPartition } from "./operation.ts";
 
@@ -43,15 +45,15 @@ const record = {
 const erasure = {
   targets: list(
     z.object({
-      ...topicPartition,
+      topic: text,
+      partition: index.nullable(),
       topicId: text.optional(),
       offsets: list(offset).optional(),
-      start: offset.optional(),
     }),
   ).refine(({ length }) => length > 0),
   // An empty filter would match every record.
-  search: z.object({ ...search, filter: search.filter.min(1) })
-    .pick({ filter: true, filterIn: true, timeZone: true, nowMs: true }).optional(),
+  search: z.object({ ...search, filter: search.filter.min(1), from: search.from.default("oldest"), at: search.at.default(0) })
+    .pick({ filter: true, filterIn: true, from: true, at: true, timeZone: true, nowMs: true }).optional(),
   gaps: z.object({ undecodedRecords: offset, reasons: list(text) }).optional(),
 };
 const EXTERNAL_REGISTRY_MS = 3000;
@@ -88,18 +90,22 @@ export const messages = {
     { ...topicPartition, offset, isDownload: search.isDownload },
     (input, client, consoleUser) => readMessage(sourceOf(client, consoleUser), input),
   ),
-  eraseRecords: change(erasure, ({ search, ...params }, client, consoleUser) =>
-    planErasure(
+  eraseRecords: change(erasure, async ({ search, gaps, targets: given }, client, consoleUser) => {
+    const targets = await withAllPartitions(client, given);
+    if (search === undefined) return await planErasure(client, { targets, gaps });
+    const starts = await startsOf(client.leaders(), targets, search);
+    const filter = filterOf(search, search.nowMs ?? systemClock.wallMs());
+    const plan = await planErasure(
       client,
-      params,
-      search && searchFor({
-        filter: filterOf(search, search.nowMs ?? systemClock.wallMs()),
-        decoder: sourceOf(client, consoleUser).decoder,
-      }),
-    )),
+      { targets: targets.map((target, at) => ({ ...target, start: starts[at] })), gaps },
+      searchFor({ filter, decoder: sourceOf(client, consoleUser).decoder }),
+    );
+    return { ...plan, scope: searchLines(search, targets), pinned: { ...plan.pinned, search } };
+  }),
   produce: change(record, ({ topic, headers, ...content }, client) => ({
     subject: `topic ${topic}`,
     loss: null,
+    basis: () => readTopicFacts(client, [topic]),
     async run() {
       const leaders = client.leaders();
       const records = [{ ...content, headers: headers.map(([key, value]) => ({ key, value })) }];

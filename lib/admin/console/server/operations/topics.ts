@@ -1,5 +1,6 @@
 /** Topics and settings. Nothing is asked that the user may not know, since each refusal goes to the audit trail. */
 
+import { withAllPartitions } from "../../../operations/partitions.ts";
 import * as z from "zod";
 import { brokerSetting } from "../../../../config/settings.ts";
 import { topicSetting } from "../../../../config/topic_settings.ts";
@@ -18,7 +19,7 @@ import { nullIfUnknown } from "../../../operations/status.ts";
 import type { Retention, Topic } from "../../api.ts";
 import type { ConsoleUser } from "../console_user.ts";
 import { totalRates } from "../measurements.ts";
-import { byName, change, index, list, query, rightsOf, text, textsByName, topicPartition } from "./operation.ts";
+import { byName, change, index, list, query, rightsOf, text, textsByName } from "./operation.ts";
 
 const owner = { kind: z.enum(["topic", "broker"]), name: text };
 
@@ -79,6 +80,7 @@ async function describe(name: string | null, client: ClusterClient, consoleUser:
       messages: total("offsets"),
       rates: statuses.size < nodeIds.length ? null : totalRates(traffic.get(name) ?? []),
       retention: retentions.get(name) ?? null,
+      erasures: consoleUser.home.erasures,
     };
   });
 }
@@ -87,7 +89,7 @@ export const topics = {
   topics: query(
     {},
     async (_, client, consoleUser) =>
-      (await describe(null, client, consoleUser)).map(({ partitions: _, rights: __, ...summary }) => summary),
+      (await describe(null, client, consoleUser)).map(({ partitions: _, rights: __, erasures: ___, ...summary }) => summary),
   ),
   topic: query(
     { topic: text },
@@ -110,8 +112,8 @@ export const topics = {
   addPartitions: change({ topic: text, partitions: index }, (params, client) => planTopicAlteration(client, params)),
   deleteTopic: change({ topic: text }, ({ topic }, client) => planTopicDeletion(client, { topics: [topic] })),
   deleteRecords: change(
-    { cuts: list(z.object({ ...topicPartition, offset: z.int().min(LATEST) })) },
-    (params, client) => planRecordDeletion(client, params),
+    { cuts: list(z.object({ topic: text, partition: index.nullable(), offset: z.int().min(LATEST) })) },
+    async ({ cuts }, client) => planRecordDeletion(client, { cuts: await withAllPartitions(client, cuts) }),
   ),
   settings: query(
     owner,

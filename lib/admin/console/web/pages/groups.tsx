@@ -91,9 +91,10 @@ export function GroupPage({ name }: { name: string }) {
         isDangerous
         needs={{ operation: "Read", type: "group", name }}
         name="resetOffsets"
-        input={({ topic, ...values }) => ({
+        input={({ topic, partition, ...values }) => ({
           group: name,
-          topics: topic === ALL_TOPICS ? group.topics : [topic],
+          partitions: (topic === ALL_TOPICS ? group.topics : [topic])
+            .map((topic) => ({ topic, partition: partition ? Number(partition) : null })),
           to: targetOf(values),
         })}
       >
@@ -266,6 +267,7 @@ function ResetFields({ topics }: { topics: string[] }) {
   return (
     <>
       <Choice label="Topic" name="topic" options={[ALL_TOPICS, ...topics]} />
+      <Field label="Partition" name="partition" type="number" min={0} placeholder="All" />
       <Choice label="Reset to" name="kind" options={targets} value={to} set={setTo} />
       {to === "time" && <Field label={`Time in ${timeZone}`} name="value" type="datetime-local" required />}
       {to === "offset" && <Field label="Offset" name="value" type="number" min={0} required />}

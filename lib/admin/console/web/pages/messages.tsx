@@ -34,7 +34,9 @@ function searchOf(topic: string, { partition, from, at, filterIn, filter = "", z
   };
 }
 
-export function Messages({ topic, partitionCount }: { topic: string; partitionCount: number }) {
+export function Messages(
+  { topic, partitionCount, erasures }: { topic: string; partitionCount: number; erasures: number },
+) {
   const unasked = partitionCount > MAX_DEFAULT_PARTITIONS ? "partition=0" : "";
   const addressed = () =>
     searchOf(topic, Object.fromEntries(new URLSearchParams(location.hash.split("?")[1] ?? unasked)));
@@ -42,7 +44,10 @@ export function Messages({ topic, partitionCount }: { topic: string; partitionCo
   const [opened, setOpened] = useState<Message | null>(null);
   const [listed, setListed] = useState<Message[]>([]);
   const [downloadNotes, setDownloadNotes] = useState<string[]>([]);
-  const { found, stop, more } = useSearch(wanted);
+  const [isEdited, setEdited] = useState(false);
+  const { found, stop, more } = useSearch(wanted, erasures);
+  useEffect(() => setOpened(null), [erasures]);
+  useEffect(() => setEdited(false), [wanted]);
   const { messages, rest, isRunning, error } = found;
   const isWhole = rest?.length === 0;
   const submit = (values: Record<string, string>) => {
@@ -67,7 +72,9 @@ export function Messages({ topic, partitionCount }: { topic: string; partitionCo
   const isLive = wanted.from === "live";
   return (
     <>
-      <SearchForm key={visits} initial={wanted} submit={submit} />
+      <div onInput={() => setEdited(true)}>
+        <SearchForm key={visits} initial={wanted} submit={submit} />
+      </div>
       <Problem error={error} />
       <div class="heading">
         <p class="muted" role="status" aria-live={isRunning ? "off" : "polite"}>
@@ -81,7 +88,7 @@ export function Messages({ topic, partitionCount }: { topic: string; partitionCo
         <div class="row quiet">
           {isRunning && <button type="button" onClick={stop}>Stop</button>}
           <Downloads search={wanted} found={found} say={setDownloadNotes} />
-          <EraseMatches search={wanted} found={found} />
+          {!isEdited && <EraseMatches search={wanted} found={found} />}
         </div>
       </div>
       {wanted.timeZone !== timeZone && <p class="muted">Times in the filter are in {wanted.timeZone}.</p>}
@@ -193,11 +200,14 @@ function Downloads({ search, found, say }: { search: Search; found: Found; say(n
   );
 }
 
-/** Offered also if nothing is listed: the list leaves out aborted and open transactions. */
+/**
+ * Offered only while the form shows the search that it repeats, but also if nothing is listed: the list leaves out aborted
+ * and open transactions.
+ */
 function EraseMatches({ search, found: { scope, topicId, nowMs } }: { search: Search; found: Found }) {
-  const { topic, filter, filterIn, timeZone, from } = search;
+  const { topic, partition, filter, filterIn, timeZone, from, at } = search;
   if (filter === "" || scope === undefined || from === "live") return null;
-  const targets = scope.map(({ partition, start }) => ({ topic, topicId, partition, start }));
+  const targets = [{ topic, topicId, partition }];
   return (
     <Action
       label="Erase matches"
@@ -205,13 +215,9 @@ function EraseMatches({ search, found: { scope, topicId, nowMs } }: { search: Se
       isDangerous
       needs={{ operation: "Delete", type: "topic", name: topic }}
       name="eraseRecords"
-      input={() => ({ targets, search: { filter, filterIn, timeZone, nowMs } })}
+      input={() => ({ targets, search: { filter, filterIn, from, at, timeZone, nowMs } })}
       typedName={topic}
-    >
-      <p>
-        This searches to the end of the topic, also in aborted and open transactions, so it may find more than the list.
-      </p>
-    </Action>
+    />
   );
 }
 

@@ -118,7 +118,7 @@ export function TopicPage({ name, tab }: { name: string; tab: string }) {
               ))}
             </nav>
             {tab === "messages" && (topic.rights.includes("Read")
-              ? <Messages topic={name} partitionCount={topic.partitionCount} />
+              ? <Messages topic={name} partitionCount={topic.partitionCount} erasures={topic.erasures} />
               : <p class="empty">You may not read this topic.</p>)}
             {tab === "partitions" && <Partitions topic={topic} />}
             {tab === "consumers" && <GroupList topic={name} />}
@@ -131,11 +131,15 @@ export function TopicPage({ name, tab }: { name: string; tab: string }) {
   );
 }
 
-function TopicActions({ topic: { name: topic, rights, partitionCount, partitions } }: { topic: Topic }) {
-  const cutsOf = ({ partition, before }: Record<string, string>) => ({
-    cuts: (partition === "" ? partitions : [{ partition: Number(partition) }])
-      .map(({ partition }) => ({ topic, partition, offset: optional(before) ?? -1 })),
-  });
+function TopicActions({ topic: { name: topic, rights, partitionCount, retention } }: { topic: Topic }) {
+  const cutsOf = ({ partition, before }: Record<string, string>) => {
+    if (retention?.policy.includes("delete") === false) {
+      throw new Error(
+        "The topic's cleanup.policy lacks delete. Add that, remove keys with tombstones, or erase messages.",
+      );
+    }
+    return { cuts: [{ topic, partition: optional(partition) ?? null, offset: optional(before) ?? -1 }] };
+  };
   const recordOf = ({ key, value, headers, partition, tombstone }: Record<string, string>) => ({
     topic,
     partition: optional(partition),

@@ -6,6 +6,7 @@
 import { type ComponentChildren, createContext } from "preact";
 import { useContext, useEffect, useRef, useState } from "preact/hooks";
 import type { Changes, Need, Outcome, Preview } from "../../api.ts";
+import { save } from "../download.ts";
 import { useAccount } from "../navigation.ts";
 import { change, preview, query } from "../server.ts";
 import { withLocalTimes } from "../words.ts";
@@ -15,8 +16,8 @@ import { Problem } from "./layout.tsx";
 const TYPING_MS = 200;
 /** New effects cannot be confirmed sooner, so that a second click or key does not confirm what nobody has read. */
 const READING_MS = 1000;
-/** A refused preview is tried again, since its cause may pass, as the members of a group do. */
-const RETRY_MS = 2000;
+/** An estimate is renewed. So is a refused preview, since its cause may pass, as the members of a group do. */
+const RENEWAL_MS = 2000;
 
 interface ActionProps<Name extends keyof Changes> {
   label: string;
@@ -91,7 +92,10 @@ export function Actions({ children }: { children: ComponentChildren }) {
     // A plain success has been read by the time of the next change.
     setNotices((
       all,
-    ) => [running, ...all.filter(({ outcome }) => !outcome || outcome.error || outcome.warnings.length)]);
+    ) => [
+      running,
+      ...all.filter(({ outcome }) => !outcome || outcome.error || outcome.warnings.length || outcome.isReceipt),
+    ]);
     const outcome = await change(action.name, shown);
     if (outcome.error && !outcome.isInDoubt && outcome.lines.length === 0 && form.isConnected) {
       replace(running);
@@ -126,13 +130,22 @@ function NoticeCard({ title, subject, outcome, dismiss }: Notice & { dismiss(): 
           <strong>{title}{!outcome && " is running…"}</strong>
           <p class="muted">{subject}</p>
         </div>
-        {outcome && <button type="button" aria-label="Dismiss" onClick={dismiss}>×</button>}
+        <div class="row">
+          {outcome?.isReceipt && (
+            <button type="button" onClick={() => saveReceipt(subject, outcome)}>Download the receipt</button>
+          )}
+          {outcome && <button type="button" aria-label="Dismiss" onClick={dismiss}>×</button>}
+        </div>
       </div>
       {outcome && <Lines lines={outcome.lines} />}
       {outcome?.warnings.map((text) => <p key={text} class="warn">{withLocalTimes(text)}</p>)}
       <Problem error={outcome?.error ? new Error(outcome.error) : undefined} />
     </section>
   );
+}
+
+function saveReceipt(subject: string, { lines, warnings, error }: Outcome): void {
+  save("receipt.txt", [[subject, "", ...lines, ...warnings, ...error ? [error] : [], ""].join("\n")]);
 }
 
 function Lines({ lines }: { lines: readonly string[] }) {
@@ -153,32 +166,44 @@ function ActionForm({ action, run }: {
   const [edits, setEdits] = useState(0);
   const [seen, setSeen] = useState<{ edits: number; shown?: Preview; error?: Error }>({ edits: -1 });
   const [{ isRunning, error }, setState] = useState<{ isRunning?: boolean; error?: Error }>({});
+  /** Rises when a person has to read again, and to type the name again. */
+  const [readings, setReadings] = useState(0);
+  const readAgain = (error: Error | undefined) => {
+    setState({ error });
+    setReadings((last) => last + 1);
+  };
   useEffect(() => {
     let isCurrent = true;
-    const look = async () => {
+    const look = async (former?: Preview) => {
       const isFilledIn = form.current!.querySelector(":is(input, select, textarea):invalid:not([name=typed])") === null;
-      const next = !isFilledIn
+      const next: { shown?: Preview; error?: Error } = !isFilledIn
         ? {}
-        : await (async () => ({ shown: await preview(name, input(valuesOf(form.current!))) }))()
+        : await (async () => ({ shown: await preview(name, input(valuesOf(form.current!)), former) }))()
           .catch((error: Error) => ({ error }));
       if (!isCurrent) return;
       setSeen({ edits, ...next });
-      if ("error" in next) timer = setTimeout(look, RETRY_MS);
+      if (next.shown?.changes.length) readAgain(new Error(`Read again: ${next.shown.changes.join("; ")}.`));
+      if (next.error || typeof next.shown?.state.estimate === "number") {
+        timer = setTimeout(look, RENEWAL_MS, next.shown ?? former);
+      }
     };
-    let timer = setTimeout(look, edits === 0 ? 0 : TYPING_MS);
+    let timer = isRunning ? undefined : setTimeout(look, edits === 0 ? 0 : TYPING_MS);
     return () => {
       isCurrent = false;
       clearTimeout(timer);
     };
-  }, [edits]);
+  }, [edits, Boolean(isRunning)]);
   const effects = seen.shown?.effects.join("\n") ?? "";
+  // The figures of an estimate may change while they are read, but not through an edit.
+  const { digest, estimate } = seen.shown?.state ?? {};
+  const toRead = effects === "" && readings === 0 ? "" : [readings, digest, estimate === null ? "" : seen.edits].join();
   const [read, setRead] = useState("");
   const [earlyTries, setEarlyTries] = useState(0);
   useEffect(() => {
-    const timer = setTimeout(setRead, effects === "" ? 0 : READING_MS, effects);
+    const timer = setTimeout(setRead, toRead === "" ? 0 : READING_MS, toRead);
     return () => clearTimeout(timer);
-  }, [effects, earlyTries]);
-  const isRead = effects === "" || effects === read;
+  }, [toRead, earlyTries]);
+  const isRead = toRead === "" || toRead === read;
   const isBusy = isRunning || seen.edits !== edits;
   const onInput = ({ target }: Event) => {
     setState({ isRunning });
@@ -195,7 +220,9 @@ function ActionForm({ action, run }: {
     setState({ isRunning: true });
     try {
       const shown = !isBusy && seen.shown || await preview(name, input(valuesOf(own)));
-      setState({ error: shown.effects.join("\n") === effects ? await run(shown, own) : undefined });
+      const refusal = shown.effects.join("\n") === effects ? await run(shown, own) : null;
+      if (refusal) readAgain(refusal);
+      else setState({});
     } catch (error) {
       setState({ error: error as Error });
     }
@@ -210,7 +237,7 @@ function ActionForm({ action, run }: {
         </p>
       )}
       <Lines lines={seen.shown?.effects ?? []} />
-      {typedName !== undefined && <Field label="Type the topic's name" name="typed" required />}
+      {typedName !== undefined && <Field key={readings} label="Type the topic's name" name="typed" required />}
       <Problem error={error ?? seen.error} />
       <button type="submit" class={isDangerous ? "danger" : "primary"} aria-disabled={isBusy || !isRead}>
         {submit}
