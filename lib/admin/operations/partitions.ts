@@ -46,6 +46,9 @@ export async function withAllPartitions<Item extends { readonly topic: string; r
   const open = new Set(items.filter(({ partition }) => partition === null).map(({ topic }) => topic));
   const all = Map.groupBy(partitionsOf(await existingTopics(client, [...open])), ({ topic }) => topic);
   return items.flatMap((item) =>
-    (item.partition === null ? all.get(item.topic)! : [{ partition: item.partition }]).map(({ partition }) => ({ ...item, partition }))
+    (item.partition === null ? all.get(item.topic)! : [{ partition: item.partition }]).map(({ partition }) => ({
+      ...item,
+      partition,
+    }))
   );
 }

@@ -15,6 +15,8 @@ import { baseIntervalMs, type IncrementSchedule, isContinuous } from "./incremen
 
 /** 1,000 years, which a date can still show. */
 const MAX_ERASURE_MS = 3.2e13;
+/** The time that an upload of a base backup is allowed, when telling how long deleted records stay. */
+const UPLOAD_MS = 3_600_000;
 
 export type Status = InputOf<typeof describeBackupResponse> & { backups: BackupSummary[] };
 
@@ -66,7 +68,7 @@ export class BackupStatus {
       neededUrls: neededRepositories(state, url),
       formerUrls: formerRepositories(state, url),
       pins: Object.keys(state.seenPins).map((key) => `${url}/${key}`),
-      erasureMs: Math.min(config.get("backup.retention.ms") + 2 * gcIntervalMs(config), MAX_ERASURE_MS),
+      erasureMs: Math.min(erasureMs(config), MAX_ERASURE_MS),
     };
   }
 
@@ -124,6 +126,11 @@ export class BackupStatus {
   get #lagMs(): number {
     return Math.min(this.#ageMs, Math.abs(this.options.clock.wallMs() - this.options.archiver.currentMs));
   }
+}
+
+/** The next backup lacks a deleted record. Those before it then expire, and two garbage collections delete an object. */
+function erasureMs(config: BrokerConfig): number {
+  return config.get("backup.interval.ms") + UPLOAD_MS + config.get("backup.retention.ms") + 2 * gcIntervalMs(config);
 }
 
 /** Returns a quarter of the retention, between a minute and six hours. */

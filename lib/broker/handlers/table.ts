@@ -61,6 +61,7 @@ import { describeClientQuotasHandler } from "./configs/describe_client_quotas.ts
 import { describeConfigsHandler } from "./configs/describe_configs.ts";
 import { incrementalAlterConfigsHandler } from "./configs/incremental_alter_configs.ts";
 import { listConfigResourcesHandler } from "./configs/list_config_resources.ts";
+import { trySettingsChangeHandler } from "./configs/try_settings_change.ts";
 import { consumerGroupDescribeHandler } from "./groups/consumer_group_describe.ts";
 import { consumerGroupHeartbeatHandler } from "./groups/consumer_group_heartbeat.ts";
 import { deleteGroupsHandler } from "./groups/delete_groups.ts";
@@ -168,6 +169,7 @@ export function handlersOf(broker: Broker): GuardedHandler[] {
     guard(eraseRecordsHandler(broker), topicDeleter, erasedReader),
     guard(finishErasureHandler(broker), topicDeleter),
     guard(describeConfigsHandler(broker), perItem),
+    guard(trySettingsChangeHandler(broker), perItem),
     guard(alterConfigsHandler(broker), perItem),
     guard(alterReplicaLogDirsHandler(broker), onCluster("Alter")),
     guard(describeLogDirsHandler(broker), onCluster("Describe")),

@@ -260,7 +260,7 @@ export const describeBackupResponse = response(920, "DescribeBackup", {
   neededUrls: array(string()).default([]),
   /** The URLs of other clusters' pins in the repository. */
   pins: array(string()).default([]),
-  /** How long deleted records stay in the object store after the next backup, at most. */
+  /** How long deleted records stay in the object store, at most. */
   erasureMs: int64().default(-1),
   /** The repositories that the cluster has come from. It deletes nothing there. */
   formerUrls: array(string()).default([]),

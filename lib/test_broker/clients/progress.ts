@@ -126,7 +126,9 @@ export class Progress {
       }
       if (log.lastStableOffset === end && !await this.#hasRecord(leaders, partition, offset, end)) continue;
       const committed = offsets[at] === undefined ? "nothing" : `offset ${offsets[at]}`;
-      lines.push(`group ${groupId} has committed ${committed} in ${key}, which ends at ${end}; ${this.#who(group, owner)}`);
+      lines.push(
+        `group ${groupId} has committed ${committed} in ${key}, which ends at ${end}; ${this.#who(group, owner)}`,
+      );
     }
     return unexamined > 0 ? [...lines, `group ${groupId} is not at the end of ${unexamined} more partitions`] : lines;
   }

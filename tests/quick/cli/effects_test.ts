@@ -138,7 +138,7 @@ Deno.test("A restore does not count what the backup has received since its previ
   const client = new ClusterClient({ bootstrap: [{ host: "127.0.0.1", port: site.port }], timeoutMs: 60_000 });
   using _ = { [Symbol.dispose]: () => client.close() };
   const plan = await planCopy(client, { kind: "restore", topic: "t", newName: "t", from: { url: null, backup: null } });
-  assert.ok(plan.loss!.effects.includes("This drops 3 records of t."));
+  assert.ok(plan.loss!.estimate!.lines.includes("This drops 3 records of t."));
   await admin("backup run", site);
   assert.ok((await plan.run()).lines.includes("This drops 0 records of t."));
   assert.equal(await textOf(site), "abc");

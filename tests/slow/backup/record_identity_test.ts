@@ -228,8 +228,11 @@ Deno.test("A confirmed undelete replaces a topic that a producer goes on writing
   const preview = await previewOf(await planUndeletion(client, params), params);
   assert.match(preview.effects.join(), /drops 3 records/);
   await load(wire);
-  const plan = await confirmedPlan((one) => planUndeletion(client, one), preview);
-  assert.match((await plan.run(() => {})).lines.join(), /drops 6 records/);
+  await assert.rejects(confirmedPlan((one) => planUndeletion(client, one), preview), /has grown from 3 to 6/);
+  const renewed = await previewOf(await planUndeletion(client, params), params);
+  await load(wire);
+  const plan = await confirmedPlan((one) => planUndeletion(client, one), renewed);
+  assert.match((await plan.run(() => {})).lines.join(), /drops 9 records/);
 });
 
 backupTest("The receipt names deleted dead letters, and records that only a copy has", {}, async ({ wire }) => {

@@ -101,7 +101,8 @@ export async function planAclRemoval(
     subject: subjectOf(doomed),
     loss: lockout ?? (isWide ? { question: `Remove ${counted(doomed.length, "ACL")}?`, effects: [] } : null),
     effects: aclLines(doomed),
-    basis: () => doomed.map((acl) => identityFact(`the ACL ${aclLines([acl]).at(-1)!.replace(/ +/g, " ").trim()}`, true)),
+    basis: () =>
+      doomed.map((acl) => identityFact(`the ACL ${aclLines([acl]).at(-1)!.replace(/ +/g, " ").trim()}`, true)),
     async run() {
       await source.remove(doomed);
       return { result: doomed, lines: [`removed ${counted(doomed.length, "ACL")}`, ...aclLines(doomed)] };

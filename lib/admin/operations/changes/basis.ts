@@ -22,7 +22,10 @@ export function identityFact(name: string, id: unknown): Fact {
 }
 
 export function valueFact(name: string, value: unknown): Fact {
-  return { name, value: value === null || value === undefined ? null : typeof value === "string" ? value : exactJson(value) };
+  return {
+    name,
+    value: value === null || value === undefined ? null : typeof value === "string" ? value : exactJson(value),
+  };
 }
 
 export function topicFacts(topics: readonly TopicMetadata[]): Fact[] {
@@ -52,7 +55,9 @@ export function differences(before: readonly Fact[], after: readonly Fact[]): st
     .map((fact) => ({ ...fact, was: former.get(fact.name) ?? null, is: present.get(fact.name) ?? null }))
     .filter(({ was, is }) => was !== is);
   const objects = changed.filter(({ isIdentity }) => isIdentity).map(({ name, was, is }) =>
-    `${name} ${was === null ? "exists now" : is === null ? "no longer exists" : "has been replaced by another with this name"}`
+    `${name} ${
+      was === null ? "exists now" : is === null ? "no longer exists" : "has been replaced by another with this name"
+    }`
   );
   if (objects.length > 0) return objects;
   return changed.map(({ name, was, is }) => `${name} was ${was ?? "not set"}, and is ${is ?? "not set"} now`);

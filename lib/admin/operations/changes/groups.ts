@@ -49,7 +49,9 @@ export async function planReset(
   const committed = new Map(positions.map((one) => [partitionKey(one), one.offset]));
   const named = (params.partitions ?? positions).map(({ topic, partition }) => ({ topic, partition }));
   if (named.length === 0) throw new CommandFailure("the group has no offsets; name its topics");
-  if (to.kind === "offsets" && to.offsets.length !== named.length) throw new CommandFailure("give one offset for each partition");
+  if (to.kind === "offsets" && to.offsets.length !== named.length) {
+    throw new CommandFailure("give one offset for each partition");
+  }
   const partitions = named.filter((key) => to.kind !== "shift" || committed.has(partitionKey(key)));
   if (partitions.length === 0) {
     throw new CommandFailure(`${shortList(named.map(partitionKey)).join(", ")} has no committed offset to shift`);

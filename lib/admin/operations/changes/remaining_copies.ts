@@ -5,7 +5,7 @@ import { timeText } from "../../../base/text_table.ts";
 import type { TopicCopy } from "../../../broker/backup/snapshots/topic_copies.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
 import { backupStatus } from "../backup.ts";
-import { copiesOf, listDeletedTopics, type ListedSnapshot, listSnapshots, snapshotSchedule } from "../snapshots.ts";
+import { copiesOf, listDeletedTopics, listSnapshots } from "../snapshots.ts";
 
 type Exposure = Pick<TopicCopy, "servesErased" | "hasUnsearched">;
 
@@ -32,14 +32,6 @@ interface Removal {
   readonly areBytesGone: boolean;
 }
 
-type BackupStatus = Awaited<ReturnType<typeof backupStatus>>;
-
-/** Brokers look for what has expired at least every 5 minutes, and removing it takes a moment. */
-const SWEEP_MS = 15 * 60_000;
-/** A snapshot from before a restore is kept for a day. */
-const RESTORE_SNAPSHOT_MS = 864e5;
-/** Base backups are at least 5 minutes apart, and the next one has to be uploaded. */
-const NEXT_BASE_MS = 3_600_000;
 /** The end of the year 9999. */
 const MAX_DATE_MS = 253_402_300_799_000;
 const VERSIONING = "A bucket with versioning keeps it until its own rules expire it.";
@@ -69,7 +61,9 @@ export async function remainingCopies(
     warnings.push(
       !areBytesGone
         ? `The backups in ${url} keep the records, and new ones copy them again.`
-        : `The last backup copy will be deleted from ${url} by ${timeText(backupExpiryMs(backup))}${condition}.` +
+        : `The last backup copy will be deleted from ${url} by ${
+          timeText(Date.now() + backup.erasureMs)
+        }${condition}.` +
           (url.startsWith("s3:") ? ` ${VERSIONING}` : ""),
     );
   }
@@ -89,7 +83,7 @@ export async function findCopies(client: ClusterClient, topics: readonly string[
   const found = await checked("snapshots, clones and deleted topics", copiesOfAll(client, topics));
   const at = (place: TopicCopy["place"]) => Map.groupBy(found.filter((one) => one.place === place), ({ id }) => id);
   const local = [
-    ...await checked("snapshots", snapshotsAmong(client, at("snapshot"), unchecked)),
+    ...await checked("snapshots", snapshotsAmong(client, at("snapshot"))),
     ...at("live").values().map(separateTopic),
     ...await checked("deleted topics", deletedAmong(client, at("deleted"))),
   ];
@@ -122,11 +116,11 @@ function separateTopic(copies: readonly TopicCopy[]): RemainingCopy {
 /** @param found by topic ID */
 async function deletedAmong(client: ClusterClient, found: ReadonlyMap<string, TopicCopy[]>): Promise<RemainingCopy[]> {
   const deleted = (await listDeletedTopics(client)).filter(({ topicId }) => found.has(topicId));
-  return deleted.map(({ name, topicId, expiresMs }) => ({
+  return deleted.map(({ name, topicId }) => ({
     kind: "deleted topic",
     name,
     ...exposureOf(found.get(topicId)!),
-    expiresMs: expiresMs + SWEEP_MS,
+    expiresMs: found.get(topicId)![0].goneByMs,
     command: `kaas topics delete ${shellWord(name)} --purge --id ${topicId}`,
     notes: [],
   }));
@@ -136,35 +130,16 @@ async function deletedAmong(client: ClusterClient, found: ReadonlyMap<string, To
 async function snapshotsAmong(
   client: ClusterClient,
   found: ReadonlyMap<string, TopicCopy[]>,
-  unchecked: string[],
 ): Promise<RemainingCopy[]> {
-  const all = await listSnapshots(client);
-  const holding = all.filter(({ id }) => found.has(id));
-  const scheduled = all.filter(({ kind }) => kind === "scheduled");
-  const schedule = !holding.some(({ kind }) => kind === "scheduled")
-    ? undefined
-    : await snapshotSchedule(client).catch((error: Error) =>
-      void unchecked.push(`the schedule of snapshots could not be looked up (${error.message})`)
-    );
-  const expiryOf = (snapshot: ListedSnapshot): number | null => {
-    if (snapshot.kind === "restore") return snapshot.takenMs + RESTORE_SNAPSHOT_MS + SWEEP_MS;
-    if (snapshot.kind !== "scheduled" || !schedule?.intervalMs) return null;
-    // It goes when it has `keep` successors, and each period from now on adds one.
-    const successors = scheduled.length - 1 - scheduled.indexOf(snapshot);
-    return Date.now() + Math.max(0, schedule.keep - successors) * schedule.intervalMs + SWEEP_MS;
-  };
+  const holding = (await listSnapshots(client)).filter(({ id }) => found.has(id));
   return holding.map((one) => ({
     kind: "snapshot",
     name: one.name ?? one.id,
     ...exposureOf(found.get(one.id)!),
-    expiresMs: expiryOf(one),
+    expiresMs: found.get(one.id)![0].goneByMs,
     command: `kaas snapshots delete ${one.id}`,
     notes: [],
   }));
-}
-
-function backupExpiryMs({ intervalMs, erasureMs }: BackupStatus): number {
-  return Date.now() + intervalMs + NEXT_BASE_MS + erasureMs;
 }
 
 /** @param local the copies on the volume, which the backup may have too, or whose objects it keeps */
@@ -174,8 +149,7 @@ async function backupsOf(
   local: readonly RemainingCopy[],
 ): Promise<RemainingCopy[]> {
   const othersServe = !areBytesGone || exposureOf(local).servesErased;
-  const status = await backupStatus(client);
-  const { url, intervalMs, erasureMs, problems, neededUrls, formerUrls, pins } = status;
+  const { url, intervalMs, erasureMs, problems, neededUrls, formerUrls, pins } = await backupStatus(client);
   const repository = (name: string, expiresMs: number | null, notes: readonly string[]): RemainingCopy => ({
     kind: "backup",
     name,
@@ -203,5 +177,5 @@ async function backupsOf(
     ...obstacles.map((text) => `The backup has no date, because ${text}.`),
     ...local.length > 0 ? ["The backup also keeps what the other copies in this list use, until they are gone."] : [],
   ];
-  return [repository(url, obstacles.length > 0 || erasureMs < 0 ? null : backupExpiryMs(status), notes), ...former];
+  return [repository(url, obstacles.length > 0 || erasureMs < 0 ? null : Date.now() + erasureMs, notes), ...former];
 }

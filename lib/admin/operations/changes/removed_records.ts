@@ -37,7 +37,7 @@ const RECORDS = {
 };
 const BY_SEGMENT = "Records go only when their whole segment is cleaned up, so possibly later.";
 
-/** How much a topic keeps. Infinity is no limit, and NaN a default that the caller may not see. */
+/** How much a topic keeps. Infinity is no limit, and NaN one that is not known. */
 interface Limits {
   readonly ageMs: number;
   readonly bytes: number;
@@ -74,7 +74,7 @@ export async function removedRecords(
     const lose = (line: string) => losses.set(name, [...losses.get(name) ?? [], `${name}: ${line}`]);
     const all = byTopic.get(name) ?? [];
     if (all.length === 0 && !isOfBrokers) {
-      lose("records may be deleted for good; you may not see the topic's settings.");
+      lose("records may be deleted for good; the broker does not tell you which settings the topic would have.");
     }
     const rules = distinctRules(client, all);
     const spans = rules.length === 0 ? [] : await spansOf(client, topic);
@@ -92,7 +92,11 @@ export async function removedRecords(
     }
   }
   if (isOfBrokers) {
-    for (const { text } of await stricterDefaults(client, change)) {
+    const defaults = await askBrokers(client, change, (id) => [{ type: ResourceType.broker, name: String(id) }]);
+    if (defaults.length === 0) {
+      losses.set("any topic", ["Records may be deleted for good; these brokers cannot tell what the change does."]);
+    }
+    for (const { text } of distinctRules(client, defaults.map(limitsAround))) {
       const line = `records ${text} are deleted for good`;
       limits.add(`From now on, ${line}.`);
       if (byTopic.size === topics.length && await seesAllTopics(client)) continue;
@@ -149,11 +153,6 @@ export async function movedKeys(
   };
 }
 
-async function stricterDefaults(client: ClusterClient, change: Change): Promise<Rule[]> {
-  const all = await askBrokers(client, change, (nodeId) => [{ type: ResourceType.broker, name: String(nodeId) }]);
-  return distinctRules(client, all.map(({ before, after }) => [limitsOf(before), limitsOf(after)]));
-}
-
 /** A listing leaves out what the caller may not describe. Only an ACL for all topics covers a random name. */
 async function seesAllTopics(client: ClusterClient): Promise<boolean> {
   const { topics: [{ errorCode }] } = await client.metadata([systemRandom.uuid()]);
@@ -174,8 +173,12 @@ async function limitsOfTopics(
   const resources = topics.map(({ name }) => ({ type: ResourceType.topic, name: name! }));
   return new Map(Array.from(
     Map.groupBy(await askBrokers(client, change, () => resources), ({ name }) => name),
-    ([name, each]) => [name, each.map(({ before, after }) => [limitsOf(before), limitsOf(after)])],
+    ([name, each]) => [name, each.map(limitsAround)],
   ));
+}
+
+function limitsAround({ before, after }: Settings): [before: Limits, after: Limits] {
+  return [limitsOf(before), limitsOf(after)];
 }
 
 function limitsOf(settings: Settings["before"]): Limits {
@@ -202,7 +205,6 @@ function rulesOf(client: ClusterClient, before: Limits, after: Limits): Rule[] {
   const stricter = (name: "formerValueMs" | "tombstoneMs") => after[name] < before[name] ? after[name] : Infinity;
   const compaction = { formerValueMs: stricter("formerValueMs"), tombstoneMs: stricter("tombstoneMs") };
   const rules: (Rule | false)[] = [
-    Number.isNaN(after.ageMs) && { text: "older than the brokers' default", count: () => Promise.resolve(null) },
     after.ageMs < before.ageMs && {
       text: RECORDS.olderThan(after.ageMs),
       count: (spans) => countBefore(client, spans, Math.max(0, Date.now() + SOON_MS - after.ageMs)),

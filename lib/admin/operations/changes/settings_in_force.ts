@@ -1,12 +1,12 @@
-/** Works out which values of settings are in force before and after a change, from the layers that brokers describe. */
+/** Asks a broker which values of settings it applies before and after a change. */
 
-import { ErrorCode } from "../../../base/errors.ts";
 import { withoutUnit } from "../../../base/units.ts";
-import { ConfigSource } from "../../../config/description.ts";
 import { brokerSynonyms, type TopicSettingName } from "../../../config/topic_settings.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
 import { describeConfigsRequest, describeConfigsResponse } from "../../../protocol/messages/describe_configs.ts";
+import { trySettingsChangeRequest, trySettingsChangeResponse } from "../../../protocol/messages/try_settings_change.ts";
 import { type Resource, ResourceType } from "../configs.ts";
+import { requireSuccess } from "../jobs.ts";
 
 /** The same changes of one or more resources. Null removes a value. */
 export interface Change {
@@ -21,19 +21,16 @@ export interface InForce<Name extends string> {
   readonly after: Readonly<Record<Name, string | undefined>>;
 }
 
-interface Layer {
-  readonly name: string;
-  readonly value: string | null;
-  readonly source: number;
-}
-
 /** Whether a change names one of these settings, or a broker's default for it. */
 export function touches({ changes }: Change, settings: readonly string[]): boolean {
-  return settings.some((setting) => namesOf(setting).some(({ name }) => changes.has(name)));
+  return settings.some((setting) =>
+    changes.has(setting) || brokerSynonyms[setting as TopicSettingName]?.some(({ name }) => changes.has(name))
+  );
 }
 
 /**
- * Leaves out the resources whose settings the caller may not see. For a broker, a topic's setting stands for its default.
+ * Leaves out the resources whose settings the caller may not see, and those for which the broker cannot tell. For a broker,
+ * a topic's setting stands for its default.
  */
 export async function settingsInForce<Name extends string>(
   client: ClusterClient,
@@ -42,55 +39,42 @@ export async function settingsInForce<Name extends string>(
   settings: readonly Name[],
   change: Change,
 ): Promise<InForce<Name>[]> {
-  const describe = async (resources: readonly Resource[], configurationKeys: string[]) => {
-    const { results } = await client.node(nodeId, describeConfigsRequest, describeConfigsResponse, {
-      resources: resources.map(({ type, name }) => ({ resourceType: type, resourceName: name, configurationKeys })),
-      includeSynonyms: true,
-    });
-    return results.filter(({ errorCode }) => errorCode === ErrorCode.NONE);
-  };
-  const names = settings.flatMap(namesOf).map(({ name }) => name);
-  // A topic's layers lack the defaults in other units, such as log.retention.hours, which a removal uncovers.
-  const removes = change.changes.values().some((value) => value === null);
-  const [broker] = removes ? await describe([{ type: ResourceType.broker, name: String(nodeId) }], names) : [];
-  const altered = new Set(change.resources.map(({ type, name }) => `${type}/${name}`));
-  return (await describe(described, names)).map((one) => {
-    const sources = [
-      ...one.resourceType === ResourceType.topic && altered.has(`${ResourceType.topic}/${one.resourceName}`)
-        ? [ConfigSource.TOPIC]
-        : [],
-      ...altered.has(`${ResourceType.broker}/${nodeId}`) ? [ConfigSource.DYNAMIC_BROKER] : [],
-      ...altered.has(`${ResourceType.broker}/`) ? [ConfigSource.DYNAMIC_DEFAULT_BROKER] : [],
-    ];
-    const layers = [...one.configs, ...broker?.configs ?? []].flatMap(({ synonyms }) => synonyms);
-    const changed = layersAfter(layers, sources, change);
-    const before: Record<string, string | undefined> = {};
-    const after: Record<string, string | undefined> = {};
-    for (const setting of settings) {
-      before[setting] = one.configs.find(({ name }) => name === setting)?.value ?? valueOf(setting, layers);
-      const isTouched = sources.length > 0 && touches(change, [setting]);
-      after[setting] = isTouched ? valueOf(setting, changed) : before[setting];
+  const changes = Array.from(change.changes, ([name, value]) => ({ name, value: value && withoutUnit(name, value) }));
+  const request = { altered: change.resources, changes, described, settings };
+  const { results } = await client.serves(nodeId, trySettingsChangeRequest)
+    ? requireSuccess(
+      "settings",
+      await client.node(nodeId, trySettingsChangeRequest, trySettingsChangeResponse, request),
+    )
+    : { results: await typedValues(client, nodeId, request) };
+  const byName = (values: readonly (string | null)[]) =>
+    Object.fromEntries(settings.map((name, at) => [name, values[at] ?? undefined])) as InForce<Name>["before"];
+  return results.map(({ name, before, after }) => ({ name, before: byName(before), after: byName(after) }));
+}
+
+/** Apache Kafka cannot try a change. There, only values that are set for a topic itself are known. */
+async function typedValues(
+  client: ClusterClient,
+  nodeId: number,
+  { altered, changes, described, settings }:
+    & {
+      readonly [Part in "altered" | "described"]: readonly Resource[];
     }
-    return { name: one.resourceName, before, after } as InForce<Name>;
-  });
-}
-
-/** Returns a setting and the brokers' defaults for it, in order of precedence. */
-function namesOf(setting: string): readonly { readonly name: string; readonly factor: number }[] {
-  return [{ name: setting, factor: 1 }, ...brokerSynonyms[setting as TopicSettingName] ?? []];
-}
-
-/** @param sources the layers that the change writes to */
-function layersAfter(present: readonly Layer[], sources: readonly number[], { changes }: Change): Layer[] {
-  const written = sources.flatMap((source) => Array.from(changes, ([name, value]): Layer => ({ name, value, source })));
-  const kept = present.filter(({ name, source }) => !changes.has(name) || !sources.includes(source));
-  // Among the layers of one name, Kafka's numbers for the sources are their order of precedence.
-  return [...written, ...kept].sort((a, b) => a.source - b.source);
-}
-
-function valueOf(setting: string, layers: readonly Layer[]): string | undefined {
-  for (const { name, factor } of namesOf(setting)) {
-    const text = layers.find((one) => one.name === name && one.value !== null)?.value ?? null;
-    if (text !== null) return factor === 1 ? withoutUnit(name, text) : String(Number(text) * factor);
+    & { readonly changes: readonly { name: string; value: string | null }[]; readonly settings: readonly string[] },
+) {
+  const typed = new Map(changes.map(({ name, value }) => [name, value]));
+  if (altered.some(({ type }) => type !== ResourceType.topic) || settings.some((name) => typed.get(name) === null)) {
+    return [];
   }
+  const { results } = await client.node(nodeId, describeConfigsRequest, describeConfigsResponse, {
+    resources: described.map(({ type, name }) => ({
+      resourceType: type,
+      resourceName: name,
+      configurationKeys: settings,
+    })),
+  });
+  return results.filter(({ configs }) => configs.length > 0).map(({ resourceName, configs }) => {
+    const before = settings.map((setting) => configs.find(({ name }) => name === setting)?.value ?? null);
+    return { name: resourceName, before, after: settings.map((setting, at) => typed.get(setting) ?? before[at]) };
+  });
 }

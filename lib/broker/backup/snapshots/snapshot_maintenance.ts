@@ -25,6 +25,22 @@ const REMINDER_MS = 10 * 60_000;
 /** How long a snapshot is kept at most whose owner, a restore, clone or backup, has not removed it. */
 const LIFETIMES_MS: Partial<Record<Snapshot["kind"], number>> = { restore: 864e5, clone: 864e5, backup: 7 * 864e5 };
 
+/** Returns when a snapshot expires at the latest, or null if only a person removes it. @param all oldest first */
+export function snapshotExpiryMs(
+  one: Snapshot,
+  all: readonly Snapshot[],
+  config: BrokerConfig,
+  nowMs: number,
+): number | null {
+  if (one.kind !== "scheduled") return LIFETIMES_MS[one.kind] ? one.takenMs + LIFETIMES_MS[one.kind]! : null;
+  const intervalMs = config.get("snapshot.interval.ms");
+  // It goes when it has enough successors, and each period from now on adds one.
+  const successors = all.slice(all.indexOf(one) + 1).filter(({ kind }) => kind === "scheduled").length;
+  return intervalMs === 0
+    ? null
+    : nowMs + Math.max(0, config.get("snapshot.retention.count") - successors) * intervalMs;
+}
+
 export interface SnapshotMaintenanceOptions extends Platform {
   readonly config: BrokerConfig;
   readonly nodeId: number;

@@ -27,6 +27,8 @@ import { withUnservedLog } from "../../../storage/unserved_log.ts";
 import { DiskError, ignoreDiskError } from "../../../volume/disk/disk.ts";
 import { DamagedFileError } from "../../../volume/disk/json_file.ts";
 import type { Platform } from "../../../volume/platform.ts";
+import { REMOVAL_MS } from "../../partitions/maintenance/volume_sweeper.ts";
+import { snapshotExpiryMs } from "./snapshot_maintenance.ts";
 
 const AT_ONCE = 4;
 
@@ -50,6 +52,8 @@ export interface TopicCopy {
   readonly servesErased: boolean;
   /** Whether it may have records that the original lacks, so that no search of that has seen them. */
   readonly hasUnsearched: boolean;
+  /** When it is gone at the latest. Null if it does not expire. */
+  readonly goneByMs: number | null;
 }
 
 interface CopiedLog extends ErasingLog {
@@ -159,7 +163,7 @@ export class TopicCopies {
    * to look.
    */
   async of(name: string, sees: (topic: string) => boolean): Promise<TopicCopy[]> {
-    const { topics, topicStore, snapshotStore } = this.options;
+    const { clock, config, topics, topicStore, snapshotStore } = this.options;
     const original = await this.#original(name);
     const names = new Set([name, ...original?.topic.origins ?? []]);
     const copies: TopicCopy[] = [];
@@ -167,30 +171,40 @@ export class TopicCopies {
       place: TopicCopy["place"],
       id: string,
       one: TopicDefinition,
+      expiryMs: number | null,
       read: () => Promise<CopiedLog[]>,
     ) => {
       if (!sees(one.name)) return;
+      const copy = { place, id, name: one.name, goneByMs: expiryMs && expiryMs + REMOVAL_MS };
       if ([one.name, ...one.origins ?? []].some((other) => names.has(other))) {
         // A copy that cannot be read may have anything.
         const logs = original && (await read().catch(ignoreUnreadable) ?? original.logs.map(() => UNKNOWN_LOG));
         const exposure = original
           ? await this.#exposure(original, one, logs!)
           : { servesErased: false, hasUnsearched: true };
-        copies.push({ place, id, name: one.name, relation: names.has(one.name) ? "source" : "clone", ...exposure });
+        copies.push({ ...copy, relation: names.has(one.name) ? "source" : "clone", ...exposure });
       } else if (overridesFromJson(one.config).overrides.get("errors.deadletterqueue.group.enable") === true) {
-        copies.push({ place, id, name: one.name, relation: "dead letters", servesErased: true, hasUnsearched: true });
+        copies.push({ ...copy, relation: "dead letters", servesErased: true, hasUnsearched: true });
       }
     };
-    for (const snapshot of (await snapshotStore.list()).filter(isListed)) {
+    const snapshots = (await snapshotStore.list()).filter(isListed);
+    for (const snapshot of snapshots) {
+      const expiryMs = snapshotExpiryMs(snapshot, snapshots, config, clock.wallMs());
       const read = async ({ topicId }: TopicDefinition) =>
         (await snapshotStore.partitionsOf(snapshot, topicId)).map(({ image }) => logOf(image));
-      for (const one of snapshot.topics) await add("snapshot", snapshot.id, one, () => read(one));
+      for (const one of snapshot.topics) await add("snapshot", snapshot.id, one, expiryMs, () => read(one));
     }
     for (const one of await topicStore.deleted.list()) {
-      await add("deleted", one.topicId, one, () => this.deletedLogs(one));
+      await add(
+        "deleted",
+        one.topicId,
+        one,
+        one.deletedMs + topicStore.deleted.retentionMs,
+        () => this.deletedLogs(one),
+      );
     }
     for (const one of Array.from(topics.all(), definitionOf)) {
-      if (one.name !== name) await add("live", one.topicId, one, () => this.liveLogs(one));
+      if (one.name !== name) await add("live", one.topicId, one, null, () => this.liveLogs(one));
     }
     return copies;
   }

@@ -11,6 +11,8 @@ import type { Platform } from "../../../volume/platform.ts";
 import { rotateRandomly } from "./log_verification.ts";
 
 const SWEEP_INTERVAL_MS = 300_000;
+/** What has expired is gone after this long: it may just have missed a sweep, and removing it takes a while. */
+export const REMOVAL_MS = 3 * SWEEP_INTERVAL_MS;
 /** A sweep checks the files of so many topics, so that its cost does not grow with the cluster. */
 const TOPICS_PER_SWEEP = 32;
 

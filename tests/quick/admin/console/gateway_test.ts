@@ -30,6 +30,7 @@ Deno.test("A request whose body arrives after its session was revoked is refused
     listeners: [listener],
     advertised: [listener],
     secret: { derive: () => "key" },
+    eraser: { finishedCount: 0 },
     authentication: { isSecured: true, httpLogin: () => proof, tlsOf() {} },
     authorizer: { audit: { loggedIn() {} }, accessOf: () => ({ allows: () => false }) },
   };

@@ -85,6 +85,18 @@ export const API_ROWS: Readonly<Record<string, Rows>> = {
   DrainBroker: [{ input: { nodeId: 0, action: "status" }, ...movesPartitions }],
   Rebalance: [{ input: { dryRun: true }, ...movesPartitions }],
   TryAccessChange: [administers],
+  TrySettingsChange: [
+    {
+      input: { described: [{ type: 2, name: "orders" }], settings: ["retention.ms"] },
+      reads: [READ.settings("orders")],
+      shows: /"before":\["/,
+    },
+    {
+      input: { described: [{ type: 4, name: "0" }], settings: ["retention.ms"] },
+      reads: [READ.brokerSettings()],
+      shows: /"before":\["/,
+    },
+  ],
   EraseRecords: [
     { input: { topic: "orders", offsets: [], includesDeleted: true }, writes: [WRITE.deletion("orders")] },
     {

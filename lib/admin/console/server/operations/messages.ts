@@ -52,7 +52,12 @@ const erasure = {
     }),
   ).refine(({ length }) => length > 0),
   // An empty filter would match every record.
-  search: z.object({ ...search, filter: search.filter.min(1), from: search.from.default("oldest"), at: search.at.default(0) })
+  search: z.object({
+    ...search,
+    filter: search.filter.min(1),
+    from: search.from.default("oldest"),
+    at: search.at.default(0),
+  })
     .pick({ filter: true, filterIn: true, from: true, at: true, timeZone: true, nowMs: true }).optional(),
   gaps: z.object({ undecodedRecords: offset, reasons: list(text) }).optional(),
 };

@@ -89,7 +89,9 @@ export const topics = {
   topics: query(
     {},
     async (_, client, consoleUser) =>
-      (await describe(null, client, consoleUser)).map(({ partitions: _, rights: __, erasures: ___, ...summary }) => summary),
+      (await describe(null, client, consoleUser)).map(({ partitions: _, rights: __, erasures: ___, ...summary }) =>
+        summary
+      ),
   ),
   topic: query(
     { topic: text },
