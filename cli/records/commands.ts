@@ -38,7 +38,7 @@ export function produceCommand(context: CommandContext) {
     .option("--message <NAME>", "the Protobuf message of the values (default: the first)")
     .option("--avro-json", "the JSON is Avro's own, in which bytes and decimals have a character for each byte")
     .option("-Z, --tombstones", "write empty values as null")
-    .option("--yes", "also write records whose timestamps are past the topic's retention")
+    .option("--yes", "also write records that are past the topic's retention, or whose schema IDs cannot be checked")
     .addOption(
       new Option("-z, --compression <CODEC>", "compress the records")
         .choices(["none", "gzip", "snappy", "lz4", "zstd"] as const),

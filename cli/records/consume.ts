@@ -64,10 +64,10 @@ export async function consume(context: CommandContext, names: readonly string[],
   if (groupId !== undefined && names.some((name) => name.includes(":"))) {
     throw new UsageError(["--group: the group assigns the partitions; name whole topics"]);
   }
-  if (isInGroup && !follows && count === Infinity && options.until === undefined && streams.outIsPipe()) {
-    const all = groupId === undefined ? "--wait" : "--until end";
+  if (isInGroup && count === Infinity && streams.outIsPipe()) {
     throw new UsageError([
-      `the group would pass records that the next program may never read, as with head; give --count, or ${all} if it reads all`,
+      "the group would pass records that the next program may never read, as with head; give --count with as many as " +
+      "it reads, or a large number if it reads all",
     ]);
   }
   if (follows && options.failIfEmpty && options.timeout !== undefined && options.wait === undefined) {

@@ -30,7 +30,6 @@ export interface ProduceOptions extends ConnectedOptions, LoadOptions, FieldOpti
   readonly format?: string | undefined;
   readonly whole?: true | undefined;
   readonly raw?: true | undefined;
-  readonly yes?: true | undefined;
   readonly tombstones?: true | undefined;
   readonly compression?: keyof typeof Compression | undefined;
 }
@@ -90,7 +89,7 @@ export async function produce(
           if (!options.yes) await refuseExpired(records);
           // Other records can always be placed.
           const doubtful = records.filter(({ value = null, partition, formerPartition }) =>
-            value === null || (partition ?? formerPartition ?? 0) > 0
+            value === null || (partition ?? 0) > 0 || formerPartition !== undefined
           );
           if (doubtful.length > 0) await requireTopic().then(() => loader.place(doubtful));
         }
@@ -156,7 +155,9 @@ function textRulesOf({ format = DEFAULT_FORMAT, json, whole, raw, tombstones, ke
     keepsCrlf: /\\r|\r/.test(format),
     // There, an empty line deletes the key.
     keepsBlankLines: tombstones === true && key !== undefined && format === DEFAULT_FORMAT && !json,
-    advice: json ? 'write other bytes as {"base64": …}' : "send its exact bytes with --raw",
+    advice: json
+      ? 'write other bytes as {"base64": …}'
+      : "unpack it if it is compressed. --whole sends a binary file as one record, and --raw cuts it at each newline byte",
   };
 }
 

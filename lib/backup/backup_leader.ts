@@ -148,7 +148,7 @@ export class BackupLeader {
         .catch(ignoreDiskError);
     }
     if (url === null) return;
-    await this.#requireMounted(state);
+    await this.requireMounted(state);
     await upload(url);
   }
 
@@ -165,7 +165,7 @@ export class BackupLeader {
     const { config } = this.options;
     return this.#fenced(async (held) => {
       // Check the object store first, so that no snapshot is taken in vain while the store is unavailable.
-      await this.#requireMounted(held.state, params.acceptsLosses);
+      await this.requireMounted(held.state, params.acceptsLosses);
       await this.#ownership.checkRepository(held);
       const url = repositoryUrl(config, held.state)!;
       await this.#learnErasures(held).catch(ignoreDiskError);
@@ -195,7 +195,7 @@ export class BackupLeader {
   async collectGarbage(progress: SharedProgress): Promise<number> {
     const { disk, stores, dataFolders: [dataFolder] } = this.options;
     const { url, findings, deleted, trimmed } = await this.#fenced(async (held) => {
-      await this.#requireMounted(held.state);
+      await this.requireMounted(held.state);
       await this.#ownership.checkRepository(held);
       return await this.#expiry.planGc(held, progress);
     });
@@ -218,7 +218,7 @@ export class BackupLeader {
    * Fails if the folder of a `file:` repository is gone, unless `beginsAnew`. Objects written to an empty mount point,
    * including tiered records, would be hidden once the volume is mounted again.
    */
-  async #requireMounted(state: BackupState, beginsAnew = false): Promise<void> {
+  async requireMounted(state: BackupState, beginsAnew = false): Promise<void> {
     const { disk, config } = this.options;
     const url = repositoryUrl(config, state);
     if (url !== state.url || !url.startsWith("file:")) return;

@@ -25,7 +25,7 @@ import { topicsAndPartitions } from "../topic_arguments.ts";
 const SHOWN_RANGES = 20;
 const HOLD_CAUSES: Record<HoldCause, string> = {
   gone: "the original is gone, or its transaction was aborted",
-  different: "another record has the original's offset, as after a restore",
+  different: "another record may have the original's offset, since the topic was restored or created again",
   foreign: "the original is not in a topic that the group reads and you may describe",
 };
 
@@ -75,7 +75,7 @@ function reportText(report: GroupReport): string {
   const { groupId, type, state, assignor, members, offsets, progress } = report;
   const head = printable(`${groupId}: ${type} group, ${state}${assignor === "" ? "" : `, assignor ${assignor}`}, `) +
     `${counted(members.length, "member")}, lag ${report.totalLag}${
-      progress === "no commit" || (report.totalLag > 0 && progress) ? `, ${progress}` : ""
+      progress && progress !== "caught up" ? `, ${progress}` : ""
     }\n`;
   const memberTable = members.length === 0 ? "" : table(
     ["MEMBER", "INSTANCE", "CLIENT", "HOST", "PARTITIONS", ...type === "streams" ? ["TASKS", "STANDBY"] : []],

@@ -22,7 +22,8 @@ export interface Queries {
   message(input: TopicPartition & { offset: number } & Pick<Search, "isDownload">): Message;
   /** `missing` has the brokers that could not list theirs. */
   clients(input: Nothing): { clients: readonly Client[]; missing: readonly number[] };
-  groups(input: Nothing): GroupSummary[];
+  /** Not complete while a coordinator does not respond, or is being replaced. */
+  groups(input: Nothing): { all: GroupSummary[]; isComplete: boolean };
   group(input: { group: string }): Group;
   /** What the coordinator has measured lately, oldest first. */
   lagHistory(input: { group: string }): { atMs: number; lag: number; lagSeconds: number | null }[];
@@ -408,7 +409,7 @@ export interface Group extends GroupSummary {
     lag: number | null;
     lagSeconds: number | null;
     /** `unread`: no member reads the topic. `uncommitted`: assigned, and without a commit. */
-    standing: "committed" | "uncommitted" | "unread";
+    standing: "committed" | "out of range" | "uncommitted" | "unread";
     backlog?: Backlog;
   })[];
 }

@@ -23,13 +23,14 @@ const ASKED_AT_ONCE = 16;
  * - `stopped`: the same in a group without members.
  * - `no commit`: a member has a partition with records, and the group has never committed there. Nothing tells whether
  *   the member is blocked, or has begun at the end.
+ * - `out of range`: an offset lies beyond the end of its partition, so a member that starts there is reset.
  */
-export type Progress = "caught up" | "behind" | "slow" | "stuck" | "stopped" | "no commit";
+export type Progress = "caught up" | "behind" | "slow" | "stuck" | "stopped" | "no commit" | "out of range";
 
 /** Unknown values are null. */
 export interface Lag {
   readonly lag: number | null;
-  /** The age of the first record that the group has not consumed. */
+  /** For how long the first record that the group has not consumed has waited. */
   readonly lagSeconds: number | null;
   /** For how long the offset has not moved, where there is lag. Not known of share groups. */
   readonly stillSeconds: number | null;
@@ -39,9 +40,10 @@ export interface Lag {
  * - `committed`: the group has an offset in the partition.
  * - `uncommitted`: the partition is assigned, but has no offset. Its lag counts from the log start, where the member may
  *   not have begun.
+ * - `out of range`: that offset lies beyond the end.
  * - `unread`: the group has an offset, but its members now read only other topics.
  */
-export type Standing = "committed" | "uncommitted" | "unread";
+export type Standing = "committed" | "out of range" | "uncommitted" | "unread";
 
 type Position =
   & TopicPartition
@@ -60,7 +62,13 @@ export async function measuredPositions(
   const lags = positions.map((own) =>
     own.map((one) => {
       const usage = probed.next().value!;
-      return { ...one, ...usage, lag: one.lag ?? usage.lag };
+      const isBeyond = one.standing === "committed" && one.offset > (usage.logEndOffset ?? Infinity);
+      return {
+        ...one,
+        ...usage,
+        lag: one.lag ?? usage.lag,
+        standing: isBeyond ? "out of range" as const : one.standing,
+      };
     })
   );
   const lagging = groups.filter((_, at) => lags[at].some(({ lag }) => lag)).map(({ groupId }) => groupId);
@@ -128,12 +136,14 @@ export function verdictOf(
   positions: readonly (Lag & { readonly standing: Standing })[],
 ): Omit<Lag, "stillSeconds"> & { readonly progress: Progress | null } {
   const { uncertain = [], certain = [] } = Object.groupBy(
-    positions.filter(({ standing }) => standing !== "unread"),
+    positions.filter(({ standing }) => standing !== "unread" && standing !== "out of range"),
     ({ standing, lag, lagSeconds }) => standing === "uncommitted" && lag && lagSeconds !== 0 ? "uncertain" : "certain",
   );
   const progress = progressOf(state, certain);
   const isWorse = progress === "slow" || progress === "stuck";
-  return { ...totalLag(certain), progress: uncertain.length > 0 && !isWorse ? "no commit" : progress };
+  const isOutOfRange = positions.some(({ standing }) => standing === "out of range");
+  const doubt = isOutOfRange ? "out of range" : uncertain.length > 0 ? "no commit" : null;
+  return { ...totalLag(certain), progress: isWorse ? progress : doubt ?? progress };
 }
 
 /** Judges a group by its worst partition. Returns null if that cannot be told. */

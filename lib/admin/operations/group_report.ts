@@ -48,7 +48,9 @@ export async function groupReport(client: ClusterClient, groupId: string): Promi
       standing,
       currentOffset: commit?.offset ?? null,
       logEndOffset,
-      lag: commit === undefined || logEndOffset === null ? null : commit.lag ?? Math.max(0, logEndOffset - firstUnread),
+      lag: commit === undefined || logEndOffset === null || standing === "out of range"
+        ? null
+        : commit.lag ?? Math.max(0, logEndOffset - firstUnread),
       lagSeconds: commit?.lagSeconds ?? null,
       stillSeconds: commit?.stillSeconds ?? null,
       memberId: group.type === "share" ? null : owners.get(partitionKey(one)) ?? null,

@@ -209,6 +209,11 @@ async function backupReasons(client: ClusterClient): Promise<Pick<HealthReason, 
         verdict: "healthy" as const,
         text: `backup: the cluster still needs ${url}, where some of its records are stored`,
       })),
+      ...status.formerUrls.filter((url) => !status.neededUrls.includes(url)).map((url) => ({
+        verdict: "healthy" as const,
+        text:
+          `backup: this cluster has left ${url}. Deleted records stay there until you run kaas backup delete ${url}`,
+      })),
     ];
   } catch (error) {
     if (!(error instanceof BrokerRefusal)) throw error;

@@ -51,7 +51,7 @@ export interface PartitionUsage extends TopicPartition {
   readonly bytesInPerSecond: number | null;
   readonly bytesOutPerSecond: number | null;
   readonly lag: number | null;
-  /** The age of the first record from the offset on. */
+  /** For how long the first record from the offset on has waited. */
   readonly lagSeconds: number | null;
 }
 

@@ -96,6 +96,8 @@ export interface EncodingOptions extends EncodingChoice {
   /** `SUBJECT` or `SUBJECT:VERSION`. */
   readonly schema?: string | undefined;
   readonly keySchema?: string | undefined;
+  /** Whether schema IDs that cannot be compared are trusted. */
+  readonly yes?: true | undefined;
 }
 
 /** What an ID means at the target. Undefined for nothing, and null if the target has no registry to ask. */
@@ -140,12 +142,41 @@ export class RecordEncoder {
   /** Changes the record. Returns a promise if it has to look up a schema. @throws {SyntaxError} */
   encode(record: InputRecord): Promise<void> | void {
     const { chosen } = this;
+    const checking = record.formerTopic === undefined || this.options.yes
+      ? undefined
+      : this.#refuseForeign(record, "value", record.value, record.valueSchema ?? chosen.value) ??
+        this.#refuseForeign(record, "key", record.key, record.keySchema ?? chosen.key);
+    if (checking) return checking.then(() => this.encode(record));
     if (!(chosen.key ?? chosen.value ?? record.keySchema ?? record.valueSchema ?? record.inexact)) return;
     const lookup = this.#lookUpNew(record.valueSchema, "value") ?? this.#lookUpNew(record.keySchema, "key");
     if (lookup) return lookup.then(() => this.encode(record));
     const { key = null, value = null } = record;
     if (value !== null) record.value = this.#encoded(record, "value", value, record.valueSchema, chosen.value);
     if (key !== null) record.key = this.#encoded(record, "key", key, record.keySchema, chosen.key);
+  }
+
+  /**
+   * An export marks all that its own registry decodes. So unmarked data that a schema of this cluster decodes has its ID from
+   * another registry, and consumers would read it with the wrong schema. Returns a promise if it has to look that up first.
+   */
+  #refuseForeign(record: InputRecord, part: RecordPart, content: Content | null = null, schema: object | undefined) {
+    if (schema !== undefined || content === null) return;
+    const header = record.headers?.findLast(({ key }) => key === schemaHeaderOf(part))?.value;
+    if (!header && content[0] !== 0 && content[0] !== "\0") return;
+    const named = splitSchemaId(Buffer.from(header ?? content));
+    if (!named?.id) return;
+    if (!this.#targets[part].has(named.id)) {
+      // Binary data may look like any number of IDs, and a user need not have access to the registry.
+      if (this.#targets[part].size > MAX_REMEMBERED_IDS) return;
+      return this.#lookUp(named.id, part).catch(() => void this.#targets[part].set(named.id, undefined));
+    }
+    const known = this.#targets[part].get(named.id);
+    if (known && decodes(known, header ? Buffer.concat([named.rest, Buffer.from(content)]) : named.rest)) {
+      throw new SyntaxError(
+        `the ${part} names schema ${named.id} of another registry, and this cluster has its own schema ${named.id}. ` +
+          "If the two are the same, give --yes",
+      );
+    }
   }
 
   #lookUpNew(mark: SchemaMark | undefined, part: RecordPart): Promise<void> | undefined {
@@ -182,9 +213,11 @@ export class RecordEncoder {
     if (chosen !== undefined && chosen.known.digest !== mark.digest) {
       throw new SyntaxError(`the ${part} is already encoded; to give it another schema, export it with --decode`);
     }
+    if (mark.decoded && this.#targets[part].get(mark.id) === null) {
+      throw new SyntaxError(`the ${part} was decoded, and this cluster has no registry to encode it`);
+    }
     const known = this.#requireSame(mark, part);
-    if (!mark.decoded) return content;
-    if (known === null) throw new SyntaxError(`the ${part} was decoded, and this cluster has no registry to encode it`);
+    if (!mark.decoded || known === null) return content;
     const data = this.#dataOf(content, part, known, mark.message, `schema ${mark.id}`);
     const header = record.headers?.findLast(({ key }) => key === schemaHeaderOf(part))?.value;
     // Beside the ID, a header has the position of a Protobuf message.
@@ -194,7 +227,13 @@ export class RecordEncoder {
 
   #requireSame({ id, digest }: SchemaMark, part: RecordPart): KnownSchema | null {
     const known = this.#targets[part].get(id);
-    if (known === null || known?.digest === digest) return known;
+    if (known === null ? this.options.yes : known?.digest === digest) return known!;
+    if (known === null) {
+      throw new SyntaxError(
+        `the ${part} has schema ${id}, and this cluster has no registry to compare that with. If its consumers know that ` +
+          "schema by the same ID, give --yes",
+      );
+    }
     throw new SyntaxError(
       `the ${part} has schema ${id}, which ${known ? "is another schema" : "does not exist"} in this cluster. ` +
         `Register its schema here, export the records with --json --decode, and load them with ${FLAGS[part]} SUBJECT`,
@@ -214,6 +253,15 @@ export class RecordEncoder {
     this.#out.add(prefix);
     this.#out.add(data);
     return this.#out.take();
+  }
+}
+
+function decodes({ schema }: KnownSchema, data: Uint8Array): boolean {
+  try {
+    schema.decode(data);
+    return true;
+  } catch {
+    return false;
   }
 }
 

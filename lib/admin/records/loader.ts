@@ -53,6 +53,11 @@ export class RecordLoader {
     const count = await this.leaders.partitionCount(topic);
     // With one partition, all keys are where they belong.
     const keepsOwn = partitioner === undefined && count > 1;
+    const returning = keepsOwn && !keepPartitions
+      ? records.filter((one) =>
+        one.formerTopic === topic && one.partition === undefined && one.formerPartition !== undefined
+      )
+      : [];
     for (const record of records) {
       if (keepPartitions || (keepsOwn && record.formerTopic === topic)) record.partition ??= record.formerPartition;
       if (record.partition === undefined || record.partition < count) continue;
@@ -61,6 +66,13 @@ export class RecordLoader {
         : "";
       throw new CommandFailure(
         `topic ${topic} has no partition ${record.partition}, only ${counted(count, "partition")}${remedy}`,
+      );
+    }
+    const astray = await this.#placement.firstAstray(returning);
+    if (astray !== undefined) {
+      throw new CommandFailure(
+        `a line names partition ${astray.partition}, but the producers of ${topic} send its key to another. If you have ` +
+          "edited keys, place them anew with --partitioner; to keep the partitions, give --keep-partitions",
       );
     }
     await this.#placement.place(records);

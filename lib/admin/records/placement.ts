@@ -20,6 +20,8 @@ const MIN_FIT = 0.9;
 
 interface Habit {
   readonly partitioner: Partitioner;
+  /** All that the keys of the topic fit. Missing if it has none, or they are in doubt. */
+  readonly fitting?: readonly Partitioner[] | undefined;
   /** Why the keys that the topic has may be in other partitions than this partitioner says. */
   readonly doubt?: string;
 }
@@ -64,6 +66,18 @@ export class Placement {
       record.partition = partitionOfKey(key, count, partitioner);
     }
   }
+
+  /** Returns the first record whose key does not belong in its partition, as far as the topic's own keys show. */
+  async firstAstray<R extends NewRecord>(records: readonly R[]): Promise<R | undefined> {
+    // librdkafka puts an empty key anywhere.
+    const keyed = records.filter(({ key }) => key?.length);
+    if (keyed.length === 0) return undefined;
+    const partitions = await this.leaders.partitionsOf(this.topic);
+    const { fitting } = this.#habit ??= await habitOf(this.leaders, partitions);
+    return keyed.find(({ key, partition }) =>
+      fitting?.every((one) => partitionOfKey(key!, partitions.length, one) !== partition)
+    );
+  }
 }
 
 async function habitOf(leaders: Leaders, partitions: readonly TopicPartition[]): Promise<Habit> {
@@ -81,17 +95,19 @@ async function habitOf(leaders: Leaders, partitions: readonly TopicPartition[]):
   const hashed = Object.entries(keyHashes).map(([name, hashOf]) => (
     { partitioner: name as Partitioner, hashes: seen.map(({ key }) => hashOf(key)) }
   ));
-  /** Returns the partitioner that fits the most keys, with the present number of partitions or `formerCount`. */
+  /** Returns the partitioners that fit the keys, best first, with the present number of partitions or `formerCount`. */
   const fitting = (formerCount: number) =>
     hashed.map(({ partitioner, hashes }) => {
       const fits = ({ partition }: SeenKey, at: number) =>
         hashes[at] % count === partition || hashes[at] % formerCount === partition;
       return { partitioner, fit: seen.filter(fits).length };
-    }).sort((a, b) => b.fit - a.fit).find(({ fit }) => fit >= MIN_FIT * seen.length)?.partitioner;
+    }).sort((a, b) => b.fit - a.fit).filter(({ fit }) => fit >= MIN_FIT * seen.length).map(({ partitioner }) =>
+      partitioner
+    );
   const present = fitting(count);
-  if (present !== undefined) return { partitioner: present };
+  if (present.length > 0) return { partitioner: present[0], fitting: seen.length > 0 ? present : undefined };
   for (let formerCount = count - 1; formerCount > 1; formerCount--) {
-    const partitioner = fitting(formerCount);
+    const [partitioner] = fitting(formerCount);
     if (partitioner === undefined) continue;
     return { partitioner, doubt: `${topic} has keys from the time when it had ${counted(formerCount, "partition")}` };
   }

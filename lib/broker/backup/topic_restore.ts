@@ -156,6 +156,7 @@ export class TopicRestore {
     for (const url of await this.#findRepositories(own, given, choice.id)) {
       const found = await this.options.stores.assess(url, query, new SharedProgress());
       if (typeof found.best !== "string") return found;
+      if (url === own) await this.options.backupLeader.requireMounted(this.options.backupLeader.state!);
       first ??= found.best;
     }
     throw new KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, first);

@@ -12,7 +12,12 @@ import type { BrokerConfig } from "../../config/broker_config.ts";
 import { belongsTo } from "../../coordinator/groups/offsets.ts";
 import type { BrokerConnections } from "../../network/client/broker_connections.ts";
 import { partitionKey } from "../../partition_state.ts";
-import { describeLagRequest, describeLagResponse, MAX_LAG_POSITIONS } from "../../protocol/messages/describe_lag.ts";
+import {
+  BEYOND_THE_END,
+  describeLagRequest,
+  describeLagResponse,
+  MAX_LAG_POSITIONS,
+} from "../../protocol/messages/describe_lag.ts";
 import type { Cluster } from "../partitions/leadership/cluster_view.ts";
 import type { GroupCoordinators } from "../shards/group_coordinators.ts";
 import { fetchShareStatuses, partitionsOfTopics } from "../shares/share_offsets.ts";
@@ -94,8 +99,13 @@ export class GroupLag {
     );
     yield gauge(
       "kaas_consumergroup_lag_seconds",
-      "Age of the first record that the group has not consumed; 0 if there is none.",
+      "For how long the first record that the group has not consumed has waited; 0 if there is none.",
       ({ lagMs }) => lagMs < 0 ? null : lagMs / 1000,
+    );
+    yield gauge(
+      "kaas_consumergroup_out_of_range",
+      "1 where the group's offset lies beyond the end of the partition.",
+      ({ lag }) => lag === BEYOND_THE_END ? 1 : null,
     );
     yield gauge(
       "kaas_sharegroup_locked",

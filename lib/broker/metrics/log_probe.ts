@@ -4,6 +4,7 @@
  */
 
 import { type Clock, finishesWithin } from "../../base/clock.ts";
+import { BEYOND_THE_END } from "../../protocol/messages/describe_lag.ts";
 import { isControl, nextOffset } from "../../protocol/records/batch.ts";
 import { RecordsFault } from "../../protocol/records/fault.ts";
 import type { StorageResources } from "../../storage/log/resources.ts";
@@ -99,8 +100,9 @@ export class LogProbe {
     return led.map((partition, at) => {
       const extent = partition && this.extentOf(partition);
       const { offset } = positions[at];
-      // A group beyond the end has not caught up: it gets OFFSET_OUT_OF_RANGE.
-      if (extent === undefined || offset < 0 || offset > extent.highWatermark) return UNKNOWN_LAG;
+      if (extent === undefined || offset < 0) return UNKNOWN_LAG;
+      // Such a group has not caught up: it gets OFFSET_OUT_OF_RANGE.
+      if (offset > extent.highWatermark) return { ...UNKNOWN_LAG, lag: BEYOND_THE_END };
       return { lag: extent.highWatermark - Math.max(offset, extent.logStartOffset), lagMs: ages[at] ?? -1 };
     });
   }
@@ -147,15 +149,17 @@ export class LogProbe {
     return timestamp < 0 ? -1 : this.#ageOf(partition, first, timestamp);
   }
 
-  /** Keeps the timestamp of an offset, and returns its age. */
+  /** Keeps the timestamp of an offset, and returns for how long its record has waited. */
   #ageOf(partition: Partition, offset: number, timestamp: number): number {
     const known = this.#timestamps.get(partition) ?? new Map<number, number>();
     this.#timestamps.set(partition, known);
     known.delete(offset);
     known.set(offset, timestamp);
     if (known.size > KEPT_TIMESTAMPS) known.delete(known.keys().next().value!);
+    const { clock } = this.options;
+    const waitedMs = partition.arrivalTimes.waitedMs(offset, clock.wallMs() - timestamp, clock.monotonicMs());
     // 0 would say that no record waits, and a timestamp may lie in the future.
-    return Math.max(1, Math.round(this.options.clock.wallMs() - timestamp));
+    return Math.max(1, Math.round(waitedMs));
   }
 
   /** Returns the timestamp of the first record from an offset on: null if there is none, -1 if it is unknown. */

@@ -167,13 +167,13 @@ function* offsetsOf(run: OffsetRun): Generator<{ offset: number; run: OffsetRun 
 }
 
 function headersOf(
-  { partition: { topic, index } }: Source,
+  { partition: { topic, topicId, index } }: Source,
   group: string,
   offset: number,
   { state, deliveryCount }: OffsetRun,
 ) {
   const message = state === "rejected" ? MESSAGES.rejected : MESSAGES.exhausted;
-  const values: Record<string, unknown> = { topic, partition: index, offset, group, deliveryCount, message };
+  const values: Record<string, unknown> = { topic, partition: index, offset, group, deliveryCount, message, topicId };
   return Object.entries(DEAD_LETTER_HEADERS).map(([name, key]) => ({ key, value: String(values[name]) }));
 }
 

@@ -43,6 +43,8 @@ export interface PlannedBroker extends ListedBroker {
   readonly draining: boolean;
   /** Whether the broker is drained because the others cannot reach it. */
   readonly unreachable?: boolean;
+  /** Whether the broker is dead, and a drain is ordered for it. */
+  readonly drained?: boolean;
   /** Whether the broker is dead, but has neither stopped nor refused a connection. */
   readonly silent?: boolean;
   /**
@@ -144,9 +146,10 @@ export function planAssignment(input: PlanInput): Assignment | null {
     assignmentVersion: (previous?.assignmentVersion ?? 0) + 1,
     generatedAt: time,
     controller: controller.name,
-    brokers: brokers.map(({ id, alive, draining, unreachable, silent, brokerEpoch, changes }) => ({
+    brokers: brokers.map(({ id, alive, draining, drained, unreachable, silent, brokerEpoch, changes }) => ({
       id,
       health: alive ? (draining ? "draining" : "alive") : "dead",
+      ...drained && { drained },
       ...unreachable && { unreachable },
       ...silent && { silent },
       ...returns.returning.has(id) && { returning: true },
@@ -646,7 +649,7 @@ function isSame(a: Assignment, b: Assignment): boolean {
       b.brokers,
       (x, y) =>
         x.id === y.id && x.health === y.health && x.unreachable === y.unreachable && x.brokerEpoch === y.brokerEpoch &&
-        x.changes === y.changes && x.returning === y.returning,
+        x.changes === y.changes && x.returning === y.returning && x.drained === y.drained,
     ) &&
     sameList(a.partitions, b.partitions, sameEntry) &&
     sameList(a.coordinators ?? [], b.coordinators ?? [], sameEntry) &&

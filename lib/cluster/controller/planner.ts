@@ -187,6 +187,7 @@ export class Planner {
       isStarting: record.assignmentVersion === 0,
       rack: record.rack,
       draining: isLeaving(record) || this.#unreachable.has(record.nodeId),
+      drained: !alive && this.inputs.isDrained(record.nodeId),
       unreachable: this.#unreachable.has(record.nodeId),
       silent: !alive && !record.released && !isRefused,
       brokerEpoch: record.epoch,

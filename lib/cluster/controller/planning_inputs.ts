@@ -93,8 +93,11 @@ export class PlanningInputs {
 
   /** Takes the operator requests from an earlier controller's assignment, for as long as the files cannot be read. */
   inherit(assignment: Assignment | null): void {
-    const draining = assignment?.brokers.filter(({ health, unreachable }) => health === "draining" && !unreachable) ??
-      [];
+    const draining =
+      assignment?.brokers.filter(({ health, unreachable, drained }) =>
+        drained || health === "draining" && !unreachable
+      ) ??
+        [];
     const drains = new Map(draining.map(({ id }) => [brokerIdByName(id), {}]));
     this.#requests = { drains, balance: assignment?.balance ?? defaultBalancePolicy };
   }

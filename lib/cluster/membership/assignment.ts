@@ -75,6 +75,8 @@ export const assignmentSchema = z.looseObject({
     health: z.string(),
     /** Whether the broker is "draining" because the others cannot reach it. */
     unreachable: z.boolean().optional(),
+    /** Whether the broker is "dead", and will be "draining" when it is back. */
+    drained: z.boolean().optional(),
     /** Whether the broker is "dead" without a sign that its connections were closed, so clients may still wait for it. */
     silent: z.boolean().optional(),
     /** Whether balancing waits before it gives the broker partitions again; see `returning_brokers.ts`. */

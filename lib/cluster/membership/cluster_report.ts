@@ -60,7 +60,9 @@ export function reportBrokers(
   observations: readonly ObservedBroker[],
   assignment: Assignment | null,
   isDraining = (nodeId: number) =>
-    assignment?.brokers.find(({ id }) => id === brokerName(nodeId))?.health === "draining",
+    assignment?.brokers.some(({ id, health, drained }) =>
+      id === brokerName(nodeId) && (drained || health === "draining")
+    ) === true,
 ): ReportedBroker[] {
   return observations
     .map(({ record, alive }) => reportBroker(record, assignment, { alive, draining: isDraining(record.nodeId) }))
@@ -77,7 +79,8 @@ function reportBroker(
   return {
     nodeId: record.nodeId,
     state: record.released ? "stopped" : alive ? "up" : "down",
-    draining: record.draining || draining,
+    // A broker drains itself to shut down. That ends with its session.
+    draining: draining || record.draining && alive && !record.released,
     brokerEpoch: record.epoch,
     host: record.process.host,
     addresses: record.listeners.map((listener) => `${listener.name}://${formatAddress(listener)}`),

@@ -39,6 +39,7 @@ const offset = {
   expiresAtMs: int64(),
   sequence: int64(),
   topicId: uuid().default(ZERO_UUID),
+  firstCommittedAtMs: int64().default(-1).tagged(0, 0),
 };
 const client = {
   instanceId: string().nullable(),

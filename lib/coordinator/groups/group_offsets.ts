@@ -14,7 +14,7 @@ import { DurableOffsets } from "./durable_offsets.ts";
 import { type GroupEntry, type GroupRegistry, MAX_WAITING_BYTES } from "./group_registry.ts";
 import { combineChanges, OffsetLedger, type OffsetSelector } from "./offset_ledger.ts";
 import { hasMembers, subscriptionsOf, topicsIn } from "./offset_retention.ts";
-import type { PartitionOffset } from "./offsets.ts";
+import { type PartitionOffset, reachedAtMs } from "./offsets.ts";
 
 export interface OffsetSettings {
   readonly offsetMetadataMaxBytes: number;
@@ -81,6 +81,7 @@ export class GroupOffsets {
     const sinceMs = this.#clock.monotonicMs();
     const expiresAtMs = retentionMs < 0 ? -1 : committedAtMs + retentionMs;
     const sequence = ++this.#registry.sequence;
+    const present = this.#registry.get(groupId);
     const taken: PartitionOffset[] = [];
     let bytes = 0;
     const codes = commit.offsets.map(({ topic, topicId, partition, offset, leaderEpoch, metadata }) => {
@@ -89,6 +90,7 @@ export class GroupOffsets {
         limitReached("offset.metadata.max.bytes");
         return ErrorCode.OFFSET_METADATA_TOO_LARGE;
       }
+      const former = present?.offsets.visible.get(topic, partition);
       taken.push({
         topic,
         topicId,
@@ -97,6 +99,7 @@ export class GroupOffsets {
         leaderEpoch,
         metadata,
         committedAtMs,
+        firstCommittedAtMs: former?.offset === offset && former.topicId === topicId ? reachedAtMs(former) : -1,
         expiresAtMs,
         sequence,
         sinceMs,
@@ -110,7 +113,6 @@ export class GroupOffsets {
       limitReached("the bound on offset commits");
       return ErrorCode.INVALID_COMMIT_OFFSET_SIZE;
     }
-    const present = this.#registry.get(groupId);
     const growth = (present?.offsets ?? new OffsetLedger(new DurableOffsets(groupId, null))).growthBy(
       taken,
       producerId,

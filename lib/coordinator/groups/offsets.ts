@@ -10,6 +10,8 @@ export interface CommittedOffset {
   readonly leaderEpoch: number;
   readonly metadata: string;
   readonly committedAtMs: number;
+  /** Of the first in a row of commits of this offset. Missing or -1 if this is that commit. */
+  readonly firstCommittedAtMs?: number | undefined;
   /** -1 if the broker's retention applies. */
   readonly expiresAtMs: number;
   /** Orders the commits of a shard. */
@@ -22,6 +24,11 @@ export interface CommittedOffset {
 export interface PartitionOffset extends CommittedOffset, TopicPartition {
   /** The time of the commit in monotonic ms, from which retention is counted. */
   readonly sinceMs: number;
+}
+
+/** Returns since when a group has been at an offset. Java's consumer repeats its commit every few seconds. */
+export function reachedAtMs({ committedAtMs, firstCommittedAtMs = -1 }: CommittedOffset): number {
+  return firstCommittedAtMs < 0 ? committedAtMs : firstCommittedAtMs;
 }
 
 /** Whether `a` was committed before `b`. */
@@ -44,8 +51,20 @@ export function partitionOffsetOf(
   partition: number,
   sinceMs: number,
 ): PartitionOffset {
-  const { topicId, offset, leaderEpoch, metadata, committedAtMs, expiresAtMs, sequence } = stored;
-  return { topic, topicId, partition, offset, leaderEpoch, metadata, committedAtMs, expiresAtMs, sequence, sinceMs };
+  const { topicId, offset, leaderEpoch, metadata, committedAtMs, firstCommittedAtMs, expiresAtMs, sequence } = stored;
+  return {
+    topic,
+    topicId,
+    partition,
+    offset,
+    leaderEpoch,
+    metadata,
+    committedAtMs,
+    firstCommittedAtMs,
+    expiresAtMs,
+    sequence,
+    sinceMs,
+  };
 }
 
 /** Approximate memory of an offset with its journal entry, excluding strings. */

@@ -8,6 +8,9 @@ import { array, bool, int32, int64, message, string, struct } from "../schema.ts
 /** Positions of a request beyond this many get no result. */
 export const MAX_LAG_POSITIONS = 1000;
 
+/** The lag of an offset that no record has reached yet. */
+export const BEYOND_THE_END = -2;
+
 export const describeLagRequest = message(
   { name: "DescribeLagRequest", apiKey: 901, type: "request", versions: "0", flexible: "0+" },
   {
@@ -24,7 +27,7 @@ export const describeLagResponse = message(
     results: array(struct({
       /** The offsets up to the high watermark. */
       lag: int64(),
-      /** The age of the first record from the offset on; 0 if there is none. */
+      /** For how long the first record from the offset on has waited; 0 if there is none. */
       lagMs: int64(),
       logStartOffset: int64().default(-1).tagged(0, 0),
       highWatermark: int64().default(-1).tagged(1, 0),

@@ -11,6 +11,8 @@ export const DEAD_LETTER_HEADERS = {
   group: "__dlq.errors.group",
   deliveryCount: "__dlq.errors.delivery.count",
   message: "__dlq.errors.message",
+  /** Only kaas writes this one. */
+  topicId: "__dlq.errors.topic.id",
 } as const;
 
 /** What a dead letter copies. Undefined for a record that is gone or too large. */

@@ -1,7 +1,8 @@
-/** The console with an S3 server, with OAuth over HTTPS, and during a change of leader. */
+/** The console with an S3 server, with OAuth over HTTPS, and while the cluster changes. */
 
 import assert from "node:assert/strict";
 import { exportJWK, generateKeyPair, SignJWT } from "jose";
+import { startCommand } from "../../support/clients/record_commands.ts";
 import { admin, adminText } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { freePort } from "../../support/processes/ports.ts";
@@ -124,4 +125,93 @@ browserTest("A search and Live miss nothing when the leader is killed", async (t
   for (const [page, count] of [[tab.page, 140], [live, 120]]) {
     assert.equal(new Set(await page.locator("td.key").allInnerTexts()).size, count);
   }
+});
+
+if (s3Tool("weed") !== null) {
+  browserTest("A restore in the console changes nothing while the object store hangs or refuses", async (tab) => {
+    await using s3 = await S3Server.start();
+    await using broker = await startServed({ environment: s3.environment, settings: { "backup.url": s3.url } });
+    await broker.admin("topics create orders --partitions 1");
+    await broker.write("orders", orders(0, 100));
+    await broker.admin("backup run");
+    await broker.admin("topics delete orders --purge --yes");
+    await tab.page.goto(broker.url);
+    await tab.go("Volume");
+    await tab.button("Restore a topic").click();
+    await tab.fill({ Topic: "orders" });
+    s3.signal("SIGSTOP");
+    await tab.dialog.locator("[type=submit][aria-disabled=false]").click();
+    await tab.sees("The change is running", "dialog");
+    await s3.kill();
+    await tab.page.locator("dialog [role=alert]").waitFor({ timeout: 180_000 });
+    assert.doesNotMatch(await tab.dialog.innerText(), /no backup|was restored/);
+    assert.deepEqual(await admin("topics", broker), []);
+    await s3.restart();
+    await tab.page.keyboard.press("Escape");
+    await tab.act("Restore a topic", { Topic: "orders" });
+    await tab.outcome("Topic orders was restored");
+    assert.equal((await admin("topics describe orders", broker))[0].partitions[0].logEndOffset, 100);
+  });
+}
+
+browserTest("A restore in the console names a backup folder that is not mounted", async (tab) => {
+  using store = temporaryFolder();
+  await using broker = await startServed({ settings: { "backup.url": `${store.url}/mount` } });
+  await broker.admin("topics create orders --partitions 1");
+  await broker.admin("backup run");
+  await tab.page.goto(broker.url);
+  await tab.go("Volume");
+  await tab.button("Restore a topic").click();
+  await Deno.rename(`${store.path}/mount`, `${store.path}/away`);
+  await tab.fill({ Topic: "orders" });
+  await tab.sees("the folder is gone; mount its volume", "dialog");
+});
+
+browserTest("Erase matches covers the partitions of all brokers, and only the filter on the screen", async (tab) => {
+  await using first = await startServed({ flags: ["--node-id", "0"] });
+  await using _second = await startServed({ dataFolder: first.dataFolder, flags: ["--node-id", "1"] });
+  await first.admin("topics create orders --partitions 12");
+  await first.admin("rebalance");
+  assert.equal(
+    new Set((await admin("topics describe orders", first))[0].partitions.map(({ leader }) => leader)).size,
+    2,
+  );
+  await first.write("orders", orders(0, 120));
+  const live = await tab.page.context().newPage();
+  await live.goto(`${first.url}/#/topics/orders?from=live&filter=order`);
+  await live.waitForResponse(/api\/search/);
+  await first.write("orders", orders(120, 3));
+  await live.getByText("order-120", { exact: true }).waitFor();
+
+  await tab.page.goto(`${first.url}/#/topics/orders?from=oldest&filter=Edam`);
+  await tab.button("Erase matches").waitFor();
+  await tab.page.locator("input[name=filter]").fill("Gouda");
+  await tab.button("Erase matches").waitFor({ state: "detached" });
+  await tab.button("Search").click();
+  await tab.sees("order-120");
+  await tab.button("Erase matches").click();
+  await tab.sees(/Gouda[^]*41 records/, "dialog");
+  await tab.fill({ "Type the topic's name": "orders" });
+  await tab.confirm();
+  await tab.outcome("Erased 41 records.");
+  assert.match(await tab.download(tab.button("Download the receipt")), /Erased 41 records\./);
+  const left = await startCommand(first.bootstrap, "consume orders").output();
+  assert.deepEqual([left.split("\n").length - 1, left.includes("Gouda")], [82, false]);
+  await live.getByText("order-120", { exact: true }).waitFor({ state: "detached" });
+});
+
+browserTest("A dialog says that its topic was created again, and takes no second Enter for that", async (tab) => {
+  await using broker = await startServed();
+  await broker.admin("topics create orders");
+  await tab.page.goto(`${broker.url}/#/topics/orders`);
+  await tab.page.getByRole("button", { name: /^Delete( topic| orders)?$/ }).first().click();
+  await tab.fill({ "Type the topic's name": "orders" });
+  await tab.dialog.locator("[type=submit][aria-disabled=false]").waitFor();
+  await broker.admin("topics delete orders --yes");
+  await broker.admin("topics create orders");
+  await tab.page.keyboard.press("Enter");
+  await tab.sees("no longer as it was shown", "dialog");
+  await tab.dialog.locator("[type=submit][aria-disabled=false]").click();
+  assert.equal(await tab.dialog.getByLabel("Type the topic's name").inputValue(), "");
+  assert.equal((await admin("topics", broker)).length, 1);
 });

@@ -25,7 +25,7 @@ const WHILE_SERVING: readonly Use[] = [
   "kaas completion bash",
   "kaas topics create t gone",
   "echo hello | kaas produce t",
-  "kaas consume t --group g --until end | grep -x hello",
+  "kaas consume t --group g --count 1 | grep -x hello",
   "kaas topics list",
   "kaas topics alter t --config retention.ms=30d",
   "kaas topics describe t",

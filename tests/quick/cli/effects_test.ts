@@ -144,6 +144,19 @@ Deno.test("A restore does not count what the backup has received since its previ
   assert.equal(await textOf(site), "abc");
 });
 
+Deno.test("A restore is refused while a producer writes to the topic", async () => {
+  await using sites = new Sites();
+  const site = await sites.start(sites.folder(), { "backup.interval.ms": 0 });
+  await site.createTopic("t");
+  await admin("snapshots create empty", site);
+  const client = new ClusterClient({ bootstrap: [{ host: "127.0.0.1", port: site.port }], timeoutMs: 60_000 });
+  using _ = { [Symbol.dispose]: () => client.close() };
+  const plan = await planCopy(client, { kind: "restore", topic: "t", newName: "t", from: { snapshot: "empty" } });
+  await write(site, "t", "a");
+  await assert.rejects(plan.run(), /a producer is writing to t/);
+  assert.equal(await textOf(site), "a");
+});
+
 Deno.test("A restore says how many records it drops, and names only the backups that exist", async () => {
   await using sites = new Sites();
   const site = await sites.start(sites.folder(), { "backup.interval.ms": 0 });

@@ -27,7 +27,7 @@ for (const name of ["__consumer_offsets", "__transaction_state"]) {
     }
     assert.match(
       (await tryAdmin(`configs alter --topic ${name} --set retention.ms=1`, wire)).err,
-      /internal topic|not exist/,
+      name === OFFSETS_TOPIC ? /no settings to change.*safe to skip/ : /internal topic|not exist/,
     );
     await assert.rejects(Deno.stat(`${wire.folder}/${name}`), Deno.errors.NotFound);
   });

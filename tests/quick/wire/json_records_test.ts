@@ -77,6 +77,43 @@ Deno.test("produce --json takes times with a zone, and encodes nested values wit
   }
 });
 
+Deno.test("produce --json refuses an edited key that would stay in the partition of the former one", async () => {
+  await using wire = await WireBroker.start();
+  const kaas = commandsOf(wire);
+  await wire.createTopic("t", {}, 4);
+  await kaas("produce t --json", linesOf(Array.from({ length: 40 }, (_, at) => ({ key: `k${at}`, value: "v" }))))
+    .output();
+  const lines = (await kaas("consume t --json").output()).trim().split("\n").map((line) => JSON.parse(line));
+  const edited = { ...lines[0], key: lines.find(({ partition }) => partition !== lines[0].partition).key };
+  const { code, err } = await kaas("produce t --json", linesOf([edited])).ended;
+  assert.match(err, /send its key to another. If you have edited keys/);
+  assert.equal(code, 1);
+  await kaas("produce t --json", linesOf(lines)).output();
+  await kaas("produce t --json --partitioner java", linesOf([edited])).output();
+  const places = (await kaas("consume t -f %k%p,").output()).split(",").slice(0, -1);
+  assert.deepEqual([places.length, new Set(places).size], [81, 40]);
+});
+
+Deno.test("produce --json refuses an export whose schema ID is from another registry", async () => {
+  await using wire = await WireBroker.start();
+  const kaas = commandsOf(wire);
+  await kaas("schemas register order - --type avro", JSON.stringify(record("Order", { id: "long" }))).output();
+  const exported = (...bytes) => linesOf([{ topic: "far", value: { base64: Uint8Array.from(bytes).toBase64() } }]);
+  const { code, err } = await kaas("produce t --json", exported(0, 0, 0, 0, 1, 2)).ended;
+  assert.match(err, /names schema 1 of another registry/);
+  assert.equal(code, 1);
+  await kaas("produce t --json", exported(0, 0, 0, 0, 9, 2)).output();
+  await kaas("produce t --json --yes", exported(0, 0, 0, 0, 1, 2)).output();
+  assert.equal((await wire.listOffset("t", -1)).offset, 2);
+});
+
+Deno.test("The advice for a binary file names the flag that keeps it whole", async () => {
+  await using wire = await WireBroker.start();
+  const { err } = await startCommand(`127.0.0.1:${wire.port}`, "produce t", [Uint8Array.of(0x1f, 0x8b, 8, 10, 0xff)])
+    .ended;
+  assert.match(err, /unpack it if it is compressed. --whole sends a binary file as one record/);
+});
+
 Deno.test("produce --json takes the lines of the console's downloads", async () => {
   await using wire = await WireBroker.start();
   const kaas = commandsOf(wire);

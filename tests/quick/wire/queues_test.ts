@@ -87,6 +87,26 @@ Deno.test("A redrive sends only records that their partition has committed, what
   assert.equal(await run("consume t"), "real\nreal\n");
 });
 
+Deno.test("A redrive repeats no record of a later topic of the same name", async () => {
+  await using wire = await WireBroker.start({ "errors.deadletterqueue.auto.create.topics.enable": true });
+  const run = (line: string, ...input: string[]) => commandOf(wire)(line, ...input).output();
+  const member = new Sharer(wire.client, await wire.createTopic("t"));
+  const queue = new Queue(() => wire.client);
+  await queue.begin();
+  await queue.configure({ "errors.deadletterqueue.topic.name": "dlq.t" });
+  await run("produce t", "failed\n");
+  await member.take();
+  await member.acknowledge([0, 0, "reject"]);
+  await until(async () => (await queue.position())?.[1] === 0, "the dead letter");
+  await wire.deleteTopic("t");
+  await wire.createTopic("t");
+  await run("produce t", "paid\n");
+  assert.equal(await run("consume t --share-group q -n 1"), "paid\n");
+  const { code, err } = await commandOf(wire)("admin groups redrive q --execute").ended;
+  assert.match(err, /restored or created again/);
+  assert.deepEqual([code, await run("consume t")], [1, "paid\n"]);
+});
+
 Deno.test("Redrives send each letter once, however its original comes and goes between them", async () => {
   await using wire = await WireBroker.start({ "errors.deadletterqueue.auto.create.topics.enable": true });
   const run = (line: string, ...input: string[]) => commandOf(wire)(line, ...input).output();

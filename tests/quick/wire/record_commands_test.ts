@@ -295,5 +295,5 @@ Deno.test("kaas consume commits into a pipe only if it is told how much the read
     (await run(`consume t ${flags} -b 127.0.0.1:${wire.port}`.split(" "), { streams })).code;
   assert.deepEqual([await piped("-g g"), await piped("--share-group q"), await piped("-g g -n 1")], [2, 2, 0]);
   assert.equal(await says("consume t -g g"), "b\n");
-  assert.equal(await piped("-g g --until end"), 0);
+  for (const flags of ["--until end", "--follow", "--wait 1s"]) assert.equal(await piped(`-g g ${flags}`), 2, flags);
 });

@@ -88,12 +88,62 @@ Deno.test("A group's verdict follows what its members are assigned, and for how 
   });
   using server = consoleAt(wire.port);
   let listed;
-  await until(async () => (listed = await server.ask("groups")).every(({ lag }) => lag !== null), "the measurements");
+  await until(
+    async () => (listed = (await server.ask("groups")).all).every(({ lag }) => lag !== null),
+    "the measurements",
+  );
   assert.deepEqual(verdicts(listed), expected);
   assert.deepEqual(
     verdicts(await Array.fromAsync(listed, ({ name }) => server.ask("group", { group: name }))),
     expected,
   );
+});
+
+Deno.test("A record's timestamp is not its waiting time, and an offset beyond the end is named", async () => {
+  await using wire = await skippingBroker();
+  const groups = ["ahead", "future", "past"];
+  for (const group of groups) {
+    await wire.createTopic(group);
+    await (await join(wire, group, group, [0]))({ 0: { offset: group === "ahead" ? 50 : 0 } });
+  }
+  await wire.append("future", batchOf(["a"], { timestamp: Date.now() + 30 * MINUTE_MS }));
+  wire.skip(2 * MINUTE_MS);
+  await wire.append("past", batchOf(["a"], { timestamp: Date.now() - 60 * MINUTE_MS }));
+
+  const expected = ["out of range", "stuck", "behind"];
+  const verdicts = (all) => all.map(({ progress }) => progress);
+  assert.deepEqual(verdicts(await admin("groups", wire)), expected);
+  assert.match(await adminText("groups describe ahead", wire), /, out of range\n/);
+  using server = consoleAt(wire.port);
+  assert.deepEqual(verdicts(await Array.fromAsync(groups, (group) => server.ask("group", { group }))), expected);
+  await until(async () => `${verdicts((await server.ask("groups")).all)}` === `${expected}`, "the list's verdicts");
+  await scrapes(wire.broker.healthPort, {
+    'kaas_consumergroup_out_of_range{consumergroup="ahead",topic="ahead",partition="0"}': 1,
+  });
+});
+
+Deno.test("A group that repeats its commit stays stuck under a new coordinator", async () => {
+  await using wire = await skippingBroker();
+  await wire.createTopic("t");
+  await wire.append("t", batchOf(["a", "b"], { timestamp: Date.now() }));
+  await commit([wire], "g", "t", [1]);
+  wire.skip(2 * MINUTE_MS);
+  await commit([wire], "g", "t", [1]);
+  await wire.restart();
+  await commit([wire], "g", "t", [1]);
+  await (await join(wire, "g", "t", [0]))({ 0: { offset: 1 } });
+  assert.equal((await admin("groups", wire))[0].progress, "stuck");
+});
+
+clusterTest("A stopped broker counts as drained only if that was ordered", { brokerCount: 3 }, async (cluster) => {
+  const [first, ...others] = cluster.brokers;
+  await adminText("drain 1", first);
+  for (const broker of others) await broker.stop();
+  const states = async () =>
+    (await admin("brokers", first)).map(({ state, draining }) => `${state} ${draining}`).join();
+  await until(async () => await states() === "up false,stopped true,stopped false", "the drain of broker 1 alone");
+  await adminText("drain 1 --cancel", first);
+  await until(async () => await states() === "up false,stopped false,stopped false", "the end of the drain");
 });
 
 Deno.test("The console names an open transaction behind a commit marker, and for a group without a commit", async () => {
@@ -124,7 +174,9 @@ clusterTest(
     Deno.kill(second.pid(), "SIGSTOP");
     try {
       const own = all.filter(({ coordinator }) => coordinator === 0);
-      assert.deepEqual((await server.ask("groups")).map(({ name }) => name), own.map(({ groupId }) => groupId));
+      const { all: listed, isComplete } = await server.ask("groups");
+      assert.deepEqual(listed.map(({ name }) => name), own.map(({ groupId }) => groupId));
+      assert.equal(isComplete, false);
     } finally {
       Deno.kill(second.pid(), "SIGCONT");
     }

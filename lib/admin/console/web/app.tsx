@@ -15,7 +15,7 @@ import { VolumePage } from "./pages/volume.tsx";
 import { Actions } from "./parts/action.tsx";
 import { Choice, Field, Form } from "./parts/forms.tsx";
 import { Badge, Loaded, Page, Problem, ShownProblem } from "./parts/layout.tsx";
-import { logIn, LoginNeeded, logOut, useQuery } from "./server.ts";
+import { hadSession, logIn, LoginNeeded, logOut, useQuery } from "./server.ts";
 
 /** `isOperators`: the section needs the right to describe the cluster. */
 const sections = [
@@ -119,6 +119,11 @@ function LoginPage({ schemes }: { schemes: string[] }) {
         <img src="icon.svg" alt="" />Log in to kaas
       </h1>
       <p class="muted">Use your Kafka credentials. You have the same permissions here as your clients.</p>
+      {hadSession() && (
+        <p class="warn" role="status">
+          Your session has ended. That happens when your password changes, when the broker restarts, and after 12 hours.
+        </p>
+      )}
       {!isSecureContext && <p class="problem">This connection is not encrypted.</p>}
       <Form submit="Log in" run={logIn}>
         {schemes.length > 1 && (

@@ -69,6 +69,10 @@ export async function logIn({ user, password, token }: Record<string, string>): 
   location.reload();
 }
 
+export function hadSession(): boolean {
+  return localStorage.getItem(TOKEN) !== null;
+}
+
 export async function logOut(): Promise<void> {
   await post("logout", {}).finally(() => {
     localStorage.removeItem(TOKEN);

@@ -1,6 +1,5 @@
 /** Adds and removes ACLs. */
 
-import { identityFact, NO_BASIS } from "./basis.ts";
 import { CommandFailure, UsageError } from "../../../base/command_errors.ts";
 import { counted } from "../../../base/counted.ts";
 import { parseRange } from "../../../base/ip_address.ts";
@@ -16,6 +15,7 @@ import {
   WILDCARD,
 } from "../../../security/authorization/acl.ts";
 import { aclLines, type AclSource } from "../acls.ts";
+import { identityFact, NO_BASIS } from "./basis.ts";
 import { lockoutOf } from "./lockout.ts";
 import { nameProblem, unknownUserWarnings } from "./names.ts";
 import { type Plan, shortList } from "./plan.ts";

@@ -1,11 +1,11 @@
 /** Makes and verifies backups. */
 
-import { type Fact, unlessHidden, valueFact } from "./basis.ts";
 import { listOf, type VerifiedStore } from "../../../backup/verdict.ts";
 import { counted } from "../../../base/counted.ts";
 import { sizeText, tableLines } from "../../../base/text_table.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
 import { backupStatus, runBackup, verifyServedBackup } from "../backup.ts";
+import { type Fact, unlessHidden, valueFact } from "./basis.ts";
 import type { Outcome, Plan } from "./plan.ts";
 
 export interface BackupRun {

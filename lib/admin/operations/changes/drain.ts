@@ -1,11 +1,11 @@
 /** Drains a broker, and forgets one that is gone. */
 
-import { type Fact, valueFact } from "./basis.ts";
 import { systemClock, until } from "../../../base/clock.ts";
 import { counted } from "../../../base/counted.ts";
 import type { DrainState, Placement } from "../../../cluster/controller/placement.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
 import { forgetBroker, servedPlacement } from "../served_cluster.ts";
+import { type Fact, valueFact } from "./basis.ts";
 import { type Plan, shortList } from "./plan.ts";
 
 const POLL_INTERVAL_MS = 50;

@@ -1,6 +1,5 @@
 /** Erases single records for good. A filter stays in this process: the brokers get only offsets. */
 
-import { topicFacts } from "./basis.ts";
 import { CommandFailure } from "../../../base/command_errors.ts";
 import { counted } from "../../../base/counted.ts";
 import type { TopicPartition } from "../../../base/topic_partition.ts";
@@ -10,6 +9,7 @@ import { LATEST, offsetsAt } from "../../../network/client/offsets.ts";
 import { partitionKey } from "../../../partition_state.ts";
 import { brokersWithoutErasure, erase, type Erased, type EraseOrder, joined, tryErasure } from "../erase_requests.ts";
 import { existingTopics } from "../partitions.ts";
+import { topicFacts } from "./basis.ts";
 import { cutFileLines, offsetRanges, receiptLines, recordCount } from "./erasure_receipt.ts";
 import { type Loss, type Plan, shortList } from "./plan.ts";
 import { findCopies } from "./remaining_copies.ts";

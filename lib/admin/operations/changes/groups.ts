@@ -1,6 +1,5 @@
 /** Resets the offsets of a group without members, and deletes groups. */
 
-import { type Fact, readTopicFacts, unlessHidden, valueFact } from "./basis.ts";
 import { CommandFailure } from "../../../base/command_errors.ts";
 import { counted } from "../../../base/counted.ts";
 import { ErrorCode } from "../../../base/errors.ts";
@@ -13,6 +12,7 @@ import { EARLIEST, LATEST, offsetsAt } from "../../../network/client/offsets.ts"
 import { partitionKey } from "../../../partition_state.ts";
 import { commitOffsets, committedOffsets, deleteGroup, describeGroup, OffsetsRefused } from "../groups.ts";
 import { setStartOffsets, sharePositions } from "../queues/share_offsets.ts";
+import { type Fact, readTopicFacts, unlessHidden, valueFact } from "./basis.ts";
 import { type Plan, shortList } from "./plan.ts";
 
 /** The position to reset offsets to. `offsets` has one for each partition, in their order. */

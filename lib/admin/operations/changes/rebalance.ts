@@ -1,11 +1,11 @@
 /** Sets the balance policy, and waits until the partitions have moved. */
 
-import { valueFact } from "./basis.ts";
 import { systemClock, until } from "../../../base/clock.ts";
 import { CommandFailure } from "../../../base/command_errors.ts";
 import { counted } from "../../../base/counted.ts";
 import { tableLines } from "../../../base/text_table.ts";
 import type { BalanceParams, BalancePlan, Placement } from "../../../cluster/controller/placement.ts";
+import { valueFact } from "./basis.ts";
 import type { Plan } from "./plan.ts";
 
 const POLL_INTERVAL_MS = 250;

@@ -1,6 +1,5 @@
 /** Deletes the oldest records of partitions. */
 
-import { topicFacts } from "./basis.ts";
 import { CommandFailure } from "../../../base/command_errors.ts";
 import { counted } from "../../../base/counted.ts";
 import { ErrorCode, isRetriable } from "../../../base/errors.ts";
@@ -14,6 +13,7 @@ import { partitionKey } from "../../../partition_state.ts";
 import { deleteRecordsRequest, deleteRecordsResponse } from "../../../protocol/messages/delete_records.ts";
 import { brokersWithoutErasure, erase } from "../erase_requests.ts";
 import { existingTopics } from "../partitions.ts";
+import { topicFacts } from "./basis.ts";
 import { cutFileLines } from "./erasure_receipt.ts";
 import { type Plan, type Progress, shortList } from "./plan.ts";
 import { remainingCopies } from "./remaining_copies.ts";

@@ -1,6 +1,5 @@
 /** Changes settings and quotas. */
 
-import { type Fact, readTopicFacts, unlessHidden, valueFact } from "./basis.ts";
 import { UsageError } from "../../../base/command_errors.ts";
 import { parseAddress } from "../../../base/ip_address.ts";
 import { withoutUnit } from "../../../base/units.ts";
@@ -19,6 +18,7 @@ import {
   resourceText,
   ResourceType,
 } from "../configs.ts";
+import { type Fact, readTopicFacts, unlessHidden, valueFact } from "./basis.ts";
 import { nameProblem, unknownUserWarnings } from "./names.ts";
 import { forEachItem, jointLoss, type Plan, shortList } from "./plan.ts";
 import { removedCopies } from "./removed_copies.ts";

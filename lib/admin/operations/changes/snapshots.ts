@@ -1,9 +1,9 @@
 /** Creates and deletes snapshots. */
 
-import { identityFact, NO_BASIS, unlessHidden } from "./basis.ts";
 import { sizeText } from "../../../base/text_table.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
 import { createSnapshot, deleteSnapshot, holeLines, listSnapshots, snapshotContent } from "../snapshots.ts";
+import { identityFact, NO_BASIS, unlessHidden } from "./basis.ts";
 import { forEachItem, type Plan } from "./plan.ts";
 
 export interface SnapshotCreation {

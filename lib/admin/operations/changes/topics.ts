@@ -1,6 +1,5 @@
 /** Creates, alters and deletes topics. */
 
-import { identityFact, NO_BASIS, topicFacts } from "./basis.ts";
 import { recoveryCopyLines } from "../../../backup/snapshots/recovery_copies.ts";
 import { CommandFailure } from "../../../base/command_errors.ts";
 import { counted } from "../../../base/counted.ts";
@@ -18,6 +17,7 @@ import { ResourceType } from "../configs.ts";
 import { requireSuccess } from "../jobs.ts";
 import { existingTopics } from "../partitions.ts";
 import { listDeletedTopics, purgeTopic } from "../snapshots.ts";
+import { identityFact, NO_BASIS, topicFacts } from "./basis.ts";
 import { forEachItem, jointLoss, type Plan, shortList } from "./plan.ts";
 import { remainingCopies } from "./remaining_copies.ts";
 import { endangeredRecords, movedKeys } from "./removed_records.ts";

@@ -1,6 +1,5 @@
 /** Aborts transactions. */
 
-import { identityFact, readTopicFacts } from "./basis.ts";
 import { CommandFailure } from "../../../base/command_errors.ts";
 import { ErrorCode } from "../../../base/errors.ts";
 import type { TopicPartition } from "../../../base/topic_partition.ts";
@@ -9,6 +8,7 @@ import type { ClusterClient } from "../../../network/client/cluster_client.ts";
 import { initProducerIdRequest, initProducerIdResponse } from "../../../protocol/messages/init_producer_id.ts";
 import { abortHanging } from "../hanging_transactions.ts";
 import { describeTransaction } from "../transactions.ts";
+import { identityFact, readTopicFacts } from "./basis.ts";
 import type { Outcome, Plan } from "./plan.ts";
 
 export interface TransactionAbort {

@@ -1,12 +1,12 @@
 /** Creates and deletes users, and changes their passwords. */
 
-import { identityFact } from "./basis.ts";
 import { CommandFailure, UsageError } from "../../../base/command_errors.ts";
 import { ErrorCode } from "../../../base/errors.ts";
 import { BrokerRefusal } from "../../../network/client/broker_refusal.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
 import { aclLines, type AclSource, principalOf } from "../acls.ts";
 import { storePassword, type Users } from "../users.ts";
+import { identityFact } from "./basis.ts";
 import { lockoutOf } from "./lockout.ts";
 import { nameProblem } from "./names.ts";
 import type { Plan } from "./plan.ts";

@@ -56,6 +56,8 @@ export interface RedriveOptions {
 /** A dead letter, and where its record was. */
 interface Letter extends Position {
   readonly groupId: string;
+  /** Empty if Kafka, or kaas 0.9.0 or older, has written the letter. */
+  readonly topicId: string;
   readonly copy: ReadRecord;
 }
 
@@ -92,7 +94,7 @@ export async function redrive(
     const letters = Iterator.from(await reader.poll()).take(LETTERS_AT_ONCE).map(letterOf)
       .filter((one) => one.groupId === groupId).toArray();
     const pending = letters.filter(({ copy }) => progress.stateOf(copy) !== "sent");
-    const originals = await originalsOf(leaders, pending.filter((one) => sources.has(partitionKey(one))));
+    const originals = await originalsOf(client, leaders, pending.filter((one) => sources.has(partitionKey(one))));
     const records: (NewRecord & TopicPartition)[] = [];
     const held = new Set<Letter>();
     for (const letter of pending) {
@@ -178,19 +180,25 @@ function letterOf(copy: ReadRecord): Letter {
     copy,
     groupId: text("group"),
     topic: text("topic"),
+    topicId: text("topicId"),
     partition: parseInt(text("partition")),
     offset: parseInt(text("offset")),
   };
 }
 
 /** Returns the records that the letters point to, or why they cannot be had. */
-async function originalsOf(leaders: Leaders, letters: Iterable<Letter>): Promise<Map<Letter, ReadRecord | HoldCause>> {
+async function originalsOf(
+  client: ClusterClient,
+  leaders: Leaders,
+  letters: Iterable<Letter>,
+): Promise<Map<Letter, ReadRecord | HoldCause>> {
   const originals = new Map<Letter, ReadRecord | HoldCause>();
   for (const some of Map.groupBy(letters, partitionKey).values()) {
     const records = await committedRecords(leaders, some[0], some.map(({ offset }) => offset));
+    const { topics: [{ topicId }] } = await client.metadata([some[0].topic]);
     for (const letter of some) {
       const record = records.get(letter.offset);
-      originals.set(letter, record === undefined ? "gone" : isOriginal(record, letter) ? record : "different");
+      originals.set(letter, record === undefined ? "gone" : isOriginal(record, topicId, letter) ? record : "different");
     }
   }
   return originals;
@@ -226,11 +234,10 @@ async function committedRecords(
 }
 
 /** After a topic was recreated or restored, another record has the letter's offset. */
-function isOriginal(record: ReadRecord, letter: Letter): boolean {
+function isOriginal(record: ReadRecord, topicId: string, letter: Letter): boolean {
   const { key, value, timestamp } = letter.copy;
-  return hasCopy(letter)
-    ? isEqual(record.key, key) && isEqual(record.value, value)
-    : record.timestamp <= Number(timestamp) + MAX_SKEW_MS;
+  if (hasCopy(letter)) return isEqual(record.key, key) && isEqual(record.value, value);
+  return letter.topicId === "" ? record.timestamp <= Number(timestamp) + MAX_SKEW_MS : letter.topicId === topicId;
 }
 
 function hasCopy({ copy }: Letter): boolean {

@@ -7,12 +7,7 @@ import { YieldingItems } from "../../../base/async/yielding.ts";
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../../base/errors.ts";
 import { alterBroker, withoutTlsReloads } from "../../../cluster/broker_alteration.ts";
 import type { AlteredLayer } from "../../../cluster/broker_config_store.ts";
-import {
-  internalTopicRefusal,
-  OFFSETS_TOPIC,
-  topicNameProblem,
-  unknownTopic,
-} from "../../../cluster/topics/topic_name.ts";
+import { OFFSETS_TOPIC, topicNameProblem, unknownTopic } from "../../../cluster/topics/topic_name.ts";
 import { type Alteration, ambiguousChanges, changesOf, type ConfigOverrides } from "../../../config/alteration.ts";
 import { alterGroup } from "../../../config/group_config.ts";
 import { alterLogger } from "../../../config/logger_config.ts";
@@ -43,6 +38,10 @@ export type ConfiguredBroker = Pick<
 >;
 
 const NO_DEFAULT_RESOURCE = refuse(ErrorCode.INVALID_REQUEST, "only brokers have a resource with the empty name");
+const NO_OFFSETS_SETTINGS = refuse(
+  ErrorCode.INVALID_TOPIC_EXCEPTION,
+  `the internal topic ${OFFSETS_TOPIC} has no settings to change, since kaas keeps offsets elsewhere; it is safe to skip`,
+);
 
 /** Returns the resource of this type and name, or an error. */
 export function findConfigResource(
@@ -197,7 +196,7 @@ async function alterResource(
       const alter = (present: ConfiguredTopic) => alterTopic(broker, present, alteration, invalidName);
       if (resource.name === OFFSETS_TOPIC) {
         // kafka-reassign-partitions sets and clears throttles on all topics of a plan. They have no effect in kaas.
-        if (!altersOnlyThrottles(alteration)) return internalTopicRefusal(resource.name);
+        if (!altersOnlyThrottles(alteration)) return NO_OFFSETS_SETTINGS;
         return refusalIn(alter(topics.readable.get(resource.name)!));
       }
       const topic = topics.get(resource.name);

@@ -22,7 +22,7 @@ const EPOCHS_SINCE = 9;
 /** First version that identifies topics by id. */
 const TOPIC_IDS_SINCE = 10;
 
-type CommittingBroker = Pick<Broker, "clock" | "commits" | "config" | "groups" | "topics">;
+type CommittingBroker = Pick<Broker, "clock" | "config" | "groups" | "topics">;
 
 export function offsetCommitHandler(broker: CommittingBroker): CheckingHandler<Request, Response> {
   return {
@@ -34,7 +34,7 @@ export function offsetCommitHandler(broker: CommittingBroker): CheckingHandler<R
 }
 
 async function commit(
-  { clock, commits, config, groups, topics }: CommittingBroker,
+  { clock, config, groups, topics }: CommittingBroker,
   request: Request,
   apiVersion: number,
   access: Access,
@@ -78,7 +78,5 @@ async function commit(
   const late = ErrorCode.COORDINATOR_NOT_AVAILABLE;
   const outcome = await within(clock, config.get("offsets.commit.timeout.ms"), committing, late);
   accepted.forEach((result, at) => result.errorCode = Array.isArray(outcome) ? outcome[at] : outcome);
-  const committed = offsets.filter((_, at) => accepted[at].errorCode === ErrorCode.NONE);
-  if (committed.length > 0) commits.committed(request.groupId, committed, clock.monotonicMs());
   return { throttleTimeMs: 0, topics: listedTopics(answered, ({ exists }) => exists) };
 }

@@ -4,6 +4,7 @@ import { ErrorCode } from "../../../base/errors.ts";
 import { metricsResponse } from "../../../base/observability/exposition.ts";
 import { type TopicPartition } from "../../../base/topic_partition.ts";
 import { version } from "../../../base/version.ts";
+import { reachedAtMs } from "../../../coordinator/groups/offsets.ts";
 import { describeClientsRequest, describeClientsResponse } from "../../../protocol/messages/describe_clients.ts";
 import { describeLagRequest, describeLagResponse, MAX_LAG_POSITIONS } from "../../../protocol/messages/describe_lag.ts";
 import { describeStatusRequest, describeStatusResponse } from "../../../protocol/messages/describe_status.ts";
@@ -50,13 +51,13 @@ export function describeStatusHandler(
   };
 }
 
-function stillTimes({ clock, commits, groups }: Broker, groupId: string): (TopicPartition & { stillMs: number })[] {
+function stillTimes({ clock, groups }: Broker, groupId: string): (TopicPartition & { stillMs: number })[] {
   const coordinator = groups.of(groupId);
   if (coordinator.availability !== ErrorCode.NONE) return [];
   return (coordinator.offsetsOf(groupId)?.all() ?? []).map((one) => ({
     topic: one.topic,
     partition: one.partition,
-    stillMs: Math.max(0, Math.round(clock.monotonicMs() - commits.unchangedSinceMs(groupId, one))),
+    stillMs: Math.max(0, Math.round(clock.wallMs() - reachedAtMs(one))),
   }));
 }
 

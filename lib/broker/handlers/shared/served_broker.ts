@@ -29,7 +29,6 @@ import { TopicRecovery } from "../../backup/snapshots/topic_recovery.ts";
 import type { Measurements } from "../../metrics/broker_metrics.ts";
 import type { ClientTelemetry } from "../../metrics/client_telemetry.ts";
 import type { ClientTraffic } from "../../metrics/client_traffic.ts";
-import type { CommitHistory } from "../../metrics/commit_history.ts";
 import type { TopicTraffic } from "../../metrics/topic_traffic.ts";
 import type { BatchThread } from "../../partitions/batch_thread.ts";
 import type { AwaitedRetries } from "../../partitions/clients/awaited_retries.ts";
@@ -109,7 +108,6 @@ export interface Broker {
   readonly fetchSessions: FetchSessionCache;
   readonly traffic: TopicTraffic;
   readonly clients: ClientTraffic;
-  readonly commits: CommitHistory;
   readonly telemetry: ClientTelemetry;
   /** What DescribeStatus and DescribeLag report. */
   readonly measurements: Measurements;

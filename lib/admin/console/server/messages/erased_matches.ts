@@ -1,9 +1,9 @@
 /** What Erase matches covers. Unlike a search, it also reaches into open transactions. */
 
-import { offsetRanges } from "../../../operations/changes/erasure_receipt.ts";
 import type { TopicPartition } from "../../../../base/topic_partition.ts";
 import type { Leaders } from "../../../../network/client/leaders.ts";
 import { offsetsAt } from "../../../../network/client/offsets.ts";
+import { offsetRanges } from "../../../operations/changes/erasure_receipt.ts";
 import type { Search } from "../../api.ts";
 
 type ErasingSearch = Pick<Search, "filter" | "filterIn" | "from" | "at">;

@@ -1,9 +1,11 @@
 /** Groups, their lag and their offsets. */
 
 import * as z from "zod";
+import { OFFSETS_TOPIC } from "../../../../cluster/topics/topic_name.ts";
 import { type ClusterClient } from "../../../../network/client/cluster_client.ts";
 import { LATEST, offsetsAt } from "../../../../network/client/offsets.ts";
 import { partitionKey } from "../../../../partition_state.ts";
+import { BEYOND_THE_END } from "../../../../protocol/messages/describe_lag.ts";
 import { planGroupDeletion, planReset } from "../../../operations/changes/groups.ts";
 import { stillSecondsIn, totalLag, verdictOf } from "../../../operations/group_progress.ts";
 import { type GroupReport, groupReport } from "../../../operations/group_report.ts";
@@ -49,20 +51,28 @@ export const groups = {
     const statuses = [...(await measurements.statuses(nodeIds, { includeGroups: true })).values()];
     const measured = new Map(statuses.flatMap(({ groups }) => groups).map((one) => [one.groupId, one]));
     const still = stillSecondsIn(statuses);
-    // A hung broker must not hide the groups of the others. The page says that its own are missing.
+    // A hung broker must not hide the groups of the others.
     const listings = await Promise.all(
-      nodeIds.filter((id) => !measurements.isSilent(id)).map((id) => nullIfUnreachable(listGroups(client, [id]))),
+      nodeIds.map((id) => measurements.isSilent(id) ? null : nullIfUnreachable(listGroups(client, [id]))),
     );
-    return listings.flatMap((listed) => listed ?? []).map(({ groupId: name, type, state }) => {
+    // A dead broker leaves the list of brokers before its groups have a new coordinator.
+    const [{ partitions: shards }] = (await client.metadata([OFFSETS_TOPIC])).topics;
+    const isComplete = !listings.includes(null) && shards.every(({ leaderId }) => nodeIds.includes(leaderId));
+    const all = listings.flatMap((listed) => listed ?? []).map(({ groupId: name, type, state }) => {
       const { partitions = [], uncommitted = [] } = measured.get(name) ?? {};
       const positions = [...partitions, ...uncommitted].map((one, at) => ({
-        standing: at < partitions.length ? "committed" as const : "uncommitted" as const,
+        standing: at >= partitions.length
+          ? "uncommitted" as const
+          : one.lag === BEYOND_THE_END
+          ? "out of range" as const
+          : "committed" as const,
         lag: nullIfUnknown(one.lag),
         lagSeconds: nullIfUnknown(one.lagMs / 1000),
         stillSeconds: still.get(name)?.get(partitionKey(one)) ?? null,
       }));
       return { name, type, state, topics: topicsOf([...partitions, ...uncommitted]), ...verdictOf(state, positions) };
-    }).sort(byName);
+    });
+    return { all: all.sort(byName), isComplete };
   }),
   group: query({ group: text }, async ({ group: name }, client) => {
     const { type, state, members, offsets, progress } = await groupReport(client, name);

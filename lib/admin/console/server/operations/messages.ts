@@ -1,11 +1,11 @@
 /** Reading and writing messages. */
 
-import { readTopicFacts } from "../../../operations/changes/basis.ts";
 import * as z from "zod";
 import { systemClock, systemRandom } from "../../../../base/clock.ts";
 import { CommandFailure } from "../../../../base/command_errors.ts";
 import type { ClusterClient } from "../../../../network/client/cluster_client.ts";
 import { RecordWriter } from "../../../../network/client/record_writer.ts";
+import { readTopicFacts } from "../../../operations/changes/basis.ts";
 import { planErasure } from "../../../operations/changes/erase_records.ts";
 import { existingTopics, withAllPartitions } from "../../../operations/partitions.ts";
 import { schemaMarker } from "../../../records/line_schemas.ts";

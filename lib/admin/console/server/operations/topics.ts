@@ -1,6 +1,5 @@
 /** Topics and settings. Nothing is asked that the user may not know, since each refusal goes to the audit trail. */
 
-import { withAllPartitions } from "../../../operations/partitions.ts";
 import * as z from "zod";
 import { brokerSetting } from "../../../../config/settings.ts";
 import { topicSetting } from "../../../../config/topic_settings.ts";
@@ -15,6 +14,7 @@ import { planSettings } from "../../../operations/changes/settings.ts";
 import { planTopicAlteration, planTopicCreation, planTopicDeletion } from "../../../operations/changes/topics.ts";
 import { describeConfigs, ResourceType } from "../../../operations/configs.ts";
 import { requireSuccess } from "../../../operations/jobs.ts";
+import { withAllPartitions } from "../../../operations/partitions.ts";
 import { nullIfUnknown } from "../../../operations/status.ts";
 import type { Retention, Topic } from "../../api.ts";
 import type { ConsoleUser } from "../console_user.ts";

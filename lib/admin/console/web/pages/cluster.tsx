@@ -7,7 +7,7 @@ import { Action } from "../parts/action.tsx";
 import { Chart } from "../parts/chart.tsx";
 import { ClusterDiagram } from "../parts/cluster_diagram.tsx";
 import { Check, Choice } from "../parts/forms.tsx";
-import { ClusterVerdict, Verdict } from "../parts/health.tsx";
+import { ClusterVerdict, servingBrokers, unavailableIn, Verdict } from "../parts/health.tsx";
 import { Badge, Bar, Figures, Loaded, Page, Section, State } from "../parts/layout.tsx";
 import { Settings } from "../parts/settings.tsx";
 import { Table } from "../parts/table.tsx";
@@ -28,7 +28,7 @@ export function ClusterPage() {
   );
   return (
     <Page title="Cluster" actions={rebalance}>
-      <ClusterVerdict />
+      <ClusterVerdict cluster={answer.data} />
       <Loaded answer={answer}>{(cluster) => <Overview cluster={cluster} />}</Loaded>
     </Page>
   );
@@ -36,11 +36,9 @@ export function ClusterPage() {
 
 function Overview({ cluster }: { cluster: Cluster }) {
   const { brokers, topics, moves } = cluster;
-  const up = brokers.filter(({ state, responds }) => responds && state !== "down" && state !== "stopped").map((
-    { nodeId },
-  ) => nodeId);
+  const up = servingBrokers(cluster);
   const leaders = topics.flatMap(({ leaders }) => leaders);
-  const offline = leaders.filter((leader) => !up.includes(leader)).length;
+  const offline = unavailableIn(cluster);
   const total = (name: keyof Rates) =>
     brokers.every(({ rates, workers }) => rates || workers === 0) ? sum(brokers, ({ rates }) => rates?.[name]) : null;
   return (
@@ -152,7 +150,11 @@ function Rebalance() {
               columns={[
                 { title: "Broker", value: (one) => `Broker ${one.broker}`, class: "tight" },
                 { title: "Partitions", show: (one) => one.partitions.map(count).join(" → "), class: "number" },
-                { title: "Throughput", show: (one) => one.bytesPerSecond.map(byteRate).join(" → ") },
+                {
+                  title: "Throughput",
+                  show: (one) =>
+                    one.bytesPerSecond.some(Boolean) ? one.bytesPerSecond.map(byteRate).join(" → ") : "nearly idle",
+                },
               ]}
             />
             {moves.length > 0 && (

@@ -6,7 +6,7 @@ import { link } from "../navigation.ts";
 import { Action } from "../parts/action.tsx";
 import { Chart } from "../parts/chart.tsx";
 import { Choice, Field } from "../parts/forms.tsx";
-import { Badge, Bar, Figures, Loaded, Page, Section } from "../parts/layout.tsx";
+import { Badge, Bar, Figures, Loaded, Page, Section, State } from "../parts/layout.tsx";
 import { Table } from "../parts/table.tsx";
 import { useQuery } from "../server.ts";
 import { count, instantOf, partitionList, seconds, sum, timeZone } from "../words.ts";
@@ -20,6 +20,10 @@ const targets = {
   shift: "Shift by a number",
 };
 
+function progressOf({ progress }: Pick<Group, "progress">) {
+  return progress === null ? "–" : <State is={progress} />;
+}
+
 export function GroupsPage() {
   return (
     <Page title="Groups">
@@ -30,20 +34,19 @@ export function GroupsPage() {
 
 /** Lists all groups, or those with offsets in `topic`. */
 export function GroupList({ topic }: { topic?: string }) {
-  const silent = useQuery("cluster", {}, 5000).data?.brokers.filter(({ workers, responds }) =>
-    workers > 0 && !responds
-  );
   return (
     <Loaded answer={useQuery("groups", {})}>
-      {(groups) => (
+      {({ all, isComplete }) => (
         <>
-          {silent?.map(({ nodeId }) => (
-            <p key={nodeId} class="card warn">Broker {nodeId} does not respond, so its groups are missing.</p>
-          ))}
+          {!isComplete && (
+            <p class="card warn" role="status">
+              Some groups are missing until their broker responds, or another has taken over.
+            </p>
+          )}
           <Table
             name="groups"
             hasFilter
-            rows={groups.filter(({ topics }) => topic === undefined || topics.includes(topic))}
+            rows={all.filter(({ topics }) => topic === undefined || topics.includes(topic))}
             keyOf={(one) => one.name}
             empty="No groups. They appear when consumers join or commit offsets."
             columns={[
@@ -56,14 +59,15 @@ export function GroupList({ topic }: { topic?: string }) {
                 title: "State",
                 value: (one) => one.state,
                 show: ({ state }) => (
-                  <Badge tone={state === "Stable" ? "good" : state === "Empty" ? "plain" : "warn"}>{state}</Badge>
+                  <Badge tone={state === "Stable" || state === "Empty" ? "plain" : "warn"}>{state}</Badge>
                 ),
+                class: "wide",
               },
               { title: "Protocol", value: (one) => one.type, class: "wide" },
               { title: "Topics", value: (one) => one.topics.join(", "), class: "wide clip quarter" },
               { title: "Lag", value: (one) => one.lag, format: count },
               { title: "Behind", value: (one) => one.lagSeconds, format: seconds },
-              { title: "Progress", value: (one) => one.progress ?? "–" },
+              { title: "Progress", value: (one) => one.progress, show: progressOf },
             ]}
           />
         </>
@@ -125,11 +129,11 @@ function GroupDetails({ group }: { group: Group }) {
     <>
       <Figures
         of={{
-          State: state,
+          Progress: progressOf(group),
           Members: count(members.length),
           Lag: count(lag),
           Behind: seconds(lagSeconds),
-          Progress: group.progress ?? "–",
+          State: state,
         }}
       />
       {group.blocked.length > 0 && (
@@ -197,7 +201,7 @@ function GroupDetails({ group }: { group: Group }) {
               title: "Lag",
               value: (one) => one.lag,
               show: ({ lag, standing }) =>
-                standing === "unread" ? "no longer read" : (
+                standing === "unread" ? "no longer read" : standing === "out of range" ? <State is={standing} /> : (
                   <>
                     {count(lag)}
                     <Bar fraction={(lag ?? 0) / largest} />

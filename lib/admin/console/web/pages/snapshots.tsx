@@ -89,7 +89,7 @@ function Snapshots() {
             { title: "Taken", value: (one) => toTheSecond(one.takenMs), class: "wide" },
             { title: "Kind", value: (one) => one.kind, class: "wide" },
             { title: "Content", value: contentOf, class: "wide" },
-            { title: "Size", value: (one) => one.bytes, format: bytes },
+            { title: "Size", value: (one) => one.bytes, format: bytes, class: "wide" },
             { title: "Actions", show: actions, class: "actions" },
           ]}
         />

@@ -55,7 +55,7 @@ export function TransactionsPage() {
                 },
                 { title: "Open for", value: (one) => one.openMs, format: duration },
                 { title: "Producer", value: (one) => one.producerId, format: String, class: "wide" },
-                { title: "Partitions", value: (one) => partitionList(one.partitions), class: "wide" },
+                { title: "Partitions", value: (one) => partitionList(one.partitions) },
                 { title: "Actions", show: abort, class: "actions" },
               ]}
             />

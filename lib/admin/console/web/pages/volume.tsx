@@ -76,7 +76,7 @@ function FolderSection({ folder }: { folder: Folder }) {
 export function VolumePage() {
   return (
     <Page title="Volume" note="A producer with acks=all waits for one sync of the volume.">
-      <ClusterVerdict />
+      <ClusterVerdict cluster={useQuery("cluster", {}).data} />
       <Loaded answer={useQuery("volume", {}, 1000)}>
         {({ folders }) => folders.map((one) => <FolderSection key={one.path} folder={one} />)}
       </Loaded>

@@ -242,6 +242,7 @@ function ActionForm({ action, run }: {
       <button type="submit" class={isDangerous ? "danger" : "primary"} aria-disabled={isBusy || !isRead}>
         {submit}
       </button>
+      {isRunning && <p role="status" class="muted">The change is running. Closing this dialog does not stop it.</p>}
     </form>
   );
 }

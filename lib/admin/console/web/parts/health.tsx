@@ -1,32 +1,49 @@
 /** The verdict of `kaas health`, and the brokers' recent warnings. */
 
-import type { Health } from "../../api.ts";
+import type { Cluster, Health } from "../../api.ts";
 import { useAccount } from "../navigation.ts";
 import { useQuery } from "../server.ts";
 import { count, dateTime } from "../words.ts";
-import { QueryProblem, State } from "./layout.tsx";
+import { Badge, QueryProblem, State } from "./layout.tsx";
 import { Table } from "./table.tsx";
 
-/** Shows nothing to a user who may not ask. */
-export function ClusterVerdict() {
-  return useAccount().rights.includes("DescribeConfigs") ? <FetchedVerdict /> : null;
+export function servingBrokers({ brokers }: Cluster): number[] {
+  return brokers.flatMap(({ nodeId, state, responds }) =>
+    responds && state !== "down" && state !== "stopped" ? nodeId : []
+  );
 }
 
-function FetchedVerdict() {
+/** Returns how many partitions have no leader that responds. */
+export function unavailableIn(cluster: Cluster): number {
+  const serving = servingBrokers(cluster);
+  return cluster.topics.flatMap(({ leaders }) => leaders).filter((leader) => !serving.includes(leader)).length;
+}
+
+/** Shows nothing to a user who may not ask. */
+export function ClusterVerdict({ cluster }: { cluster: Cluster | undefined }) {
+  return useAccount().rights.includes("DescribeConfigs") ? <FetchedVerdict cluster={cluster} /> : null;
+}
+
+function FetchedVerdict({ cluster }: { cluster: Cluster | undefined }) {
   const { data, error } = useQuery("health", {});
-  const brokers = useQuery("cluster", {}).data?.brokers ?? [];
-  // A broker that hangs holds the next verdict up for seconds.
-  const isSilent = brokers.some(({ workers, responds }) => workers > 0 && !responds);
-  if (isSilent && !error && data?.verdict === "healthy") return null;
+  // A broker that hangs or dies holds the next verdict up for seconds.
+  const isFailing = cluster &&
+    (unavailableIn(cluster) > 0 || cluster.brokers.some((one) => one.workers > 0 && !one.responds));
+  if (isFailing && !error && data?.verdict === "healthy") {
+    return (
+      <p class="card warn" role="status">A broker does not respond, so the health of the cluster is not known yet.</p>
+    );
+  }
   // An old verdict must not outlive the broker that gave it.
   return error || !data ? <QueryProblem error={error} /> : <Verdict subject="The cluster" {...data} />;
 }
 
 export function Verdict({ subject, reasons, warnings }: { subject: string } & Pick<Health, "reasons" | "warnings">) {
+  const verdict = reasons.at(0)?.verdict ?? "healthy";
   return (
     <section class="card stack verdict" aria-label="Health">
       <h2>
-        {subject} is <State is={reasons.at(0)?.verdict ?? "healthy"} />
+        {subject} is <State is={verdict} />
       </h2>
       {reasons.length > 0 && <ul>{reasons.map(({ text }) => <li key={text}>{text}</li>)}</ul>}
       {warnings.length > 0 && (
@@ -41,7 +58,7 @@ export function Verdict({ subject, reasons, warnings }: { subject: string } & Pi
               show: (one) => (
                 <details>
                   <summary>
-                    <State is={one.level} /> {one.message}
+                    {verdict === "healthy" ? <Badge>past {one.level}</Badge> : <State is={one.level} />} {one.message}
                   </summary>
                   <small>{one.details}</small>
                 </details>

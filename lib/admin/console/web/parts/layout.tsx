@@ -82,7 +82,11 @@ export function Badge({ tone = "plain", children }: { tone?: Tone; children: Com
 const tones: Record<string, Tone> = {
   up: "good",
   healthy: "good",
+  "caught up": "good",
   stopped: "plain",
+  behind: "plain",
+  stuck: "bad",
+  "out of range": "bad",
   down: "bad",
   unavailable: "bad",
   full: "bad",
@@ -90,7 +94,7 @@ const tones: Record<string, Tone> = {
   error: "bad",
 };
 
-/** The state of the cluster, a broker or a data folder, or the level of a log line. */
+/** The state of the cluster, a broker, a group or a data folder, or the level of a log line. */
 export function State({ is }: { is: string }) {
   return <Badge tone={tones[is] ?? "warn"}>{is}</Badge>;
 }

@@ -107,7 +107,11 @@ export class ShareWorld {
     const text = (bytes: Uint8Array | null) => bytes && new TextDecoder().decode(bytes);
     await this.disk.settle();
     return (await this.records(topic)).map(({ headers, value }) => ({
-      ...Object.fromEntries(headers.map(({ key, value }) => [key.replace("__dlq.errors.", ""), text(value)])),
+      ...Object.fromEntries(
+        headers.filter(({ key }) => !key.endsWith(".topic.id")).map((
+          { key, value },
+        ) => [key.replace("__dlq.errors.", ""), text(value)]),
+      ),
       value: text(value),
     }));
   }

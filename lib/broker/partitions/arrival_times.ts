@@ -1,0 +1,40 @@
+/**
+ * Remembers roughly when the records of a partition became readable. A timestamp cannot tell for how long a record has
+ * waited, since a producer may give it any time.
+ */
+
+/** Records that arrive within this time share a window. */
+const WINDOW_MS = 5000;
+const MAX_WINDOWS = 32;
+
+/** Records from `offset` up to that of the next window arrived between two monotonic times. */
+interface Window {
+  readonly offset: number;
+  readonly firstMs: number;
+  lastMs: number;
+}
+
+export class ArrivalTimes {
+  readonly #windows: Window[] = [];
+
+  /** Notes that records from `offset` on have become readable. */
+  add(offset: number, nowMs: number): void {
+    const windows = this.#windows;
+    const last = windows.at(-1);
+    if (last !== undefined && nowMs - last.firstMs < WINDOW_MS) return void (last.lastMs = nowMs);
+    windows.push({ offset, firstMs: nowMs, lastMs: nowMs });
+    if (windows.length <= MAX_WINDOWS) return;
+    // Joins the two that are shortest for their age, so that the error stays a small part of each waiting time.
+    const spans = windows.slice(1).map(({ lastMs }, at) =>
+      (lastMs - windows[at].firstMs) / (nowMs - windows[at].firstMs)
+    );
+    const at = spans.indexOf(Math.min(...spans));
+    windows[at].lastMs = windows.splice(at + 1, 1)[0].lastMs;
+  }
+
+  /** Returns for how long a record has waited. That is its age, unless it is known to have arrived at another time. */
+  waitedMs(offset: number, ageMs: number, nowMs: number): number {
+    const window = this.#windows.findLast((one) => one.offset <= offset);
+    return window ? Math.min(Math.max(ageMs, nowMs - window.lastMs), nowMs - window.firstMs) : ageMs;
+  }
+}
