@@ -51,7 +51,7 @@ export interface TopicRestoreOptions extends Pick<Platform, "disk" | "clock" | "
   readonly recovery: TopicRecovery;
   readonly copies: TopicCopies;
   /** Must have loaded its state. */
-  readonly backupLeader: Pick<BackupLeader, "state" | "update">;
+  readonly backupLeader: Pick<BackupLeader, "state" | "update" | "requireMounted">;
 }
 
 /** The caller must keep garbage collection from running during a restore. */

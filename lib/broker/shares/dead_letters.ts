@@ -23,7 +23,7 @@ import type { OffsetRun, OffsetSpan } from "./share_window.ts";
 
 /** The partition that the records are from. */
 interface Source {
-  readonly partition: Pick<Partition, "topic" | "index">;
+  readonly partition: Pick<Partition, "topic" | "topicId" | "index">;
   readonly log: PartitionLog;
 }
 

@@ -17,7 +17,6 @@ import type { Broker } from "../../../lib/broker/handlers/shared/served_broker.t
 import { handlersOf } from "../../../lib/broker/handlers/table.ts";
 import { ClientTelemetry } from "../../../lib/broker/metrics/client_telemetry.ts";
 import { ClientTraffic } from "../../../lib/broker/metrics/client_traffic.ts";
-import { CommitHistory } from "../../../lib/broker/metrics/commit_history.ts";
 import { LogProbe } from "../../../lib/broker/metrics/log_probe.ts";
 import { TopicTraffic } from "../../../lib/broker/metrics/topic_traffic.ts";
 import { AwaitedRetries } from "../../../lib/broker/partitions/clients/awaited_retries.ts";
@@ -101,6 +100,7 @@ export class TestBroker {
       erasures: storage.erasures,
     };
     const eraser = {
+      finishedCount: 0,
       erase: () => Promise.reject(new Error("this broker has no cleaner")),
       catchUp: () => Promise.resolve(),
     };
@@ -189,7 +189,6 @@ export class TestBroker {
         }),
         traffic: new TopicTraffic(),
         clients: new ClientTraffic(clock),
-        commits: new CommitHistory(),
         telemetry: new ClientTelemetry({ clock, random, config, nodeId, receiver: null }),
         health: {} as Broker["health"],
         placement: {} as Broker["placement"],

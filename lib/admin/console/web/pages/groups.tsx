@@ -1,7 +1,7 @@
 /** Consumer groups: members, lag, and resetting offsets. */
 
 import { useState } from "preact/hooks";
-import type { Group, ResetTarget } from "../../api.ts";
+import type { Group, GroupSummary, ResetTarget } from "../../api.ts";
 import { link } from "../navigation.ts";
 import { Action } from "../parts/action.tsx";
 import { Chart } from "../parts/chart.tsx";
@@ -20,7 +20,7 @@ const targets = {
   shift: "Shift by a number",
 };
 
-function progressOf({ progress }: Pick<Group, "progress">) {
+function progressOf({ progress }: GroupSummary) {
   return progress === null ? "–" : <State is={progress} />;
 }
 
