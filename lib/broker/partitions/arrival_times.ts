@@ -17,6 +17,9 @@ interface Window {
 export class ArrivalTimes {
   readonly #windows: Window[] = [];
 
+  /** @param sinceMs when the notes begin. All other records have arrived by then */
+  constructor(private readonly sinceMs: number) {}
+
   /** Notes that records from `offset` on have become readable. */
   add(offset: number, nowMs: number): void {
     const windows = this.#windows;
@@ -35,6 +38,8 @@ export class ArrivalTimes {
   /** Returns for how long a record has waited. That is its age, unless it is known to have arrived at another time. */
   waitedMs(offset: number, ageMs: number, nowMs: number): number {
     const window = this.#windows.findLast((one) => one.offset <= offset);
-    return window ? Math.min(Math.max(ageMs, nowMs - window.lastMs), nowMs - window.firstMs) : ageMs;
+    return window
+      ? Math.min(Math.max(ageMs, nowMs - window.lastMs), nowMs - window.firstMs)
+      : Math.max(ageMs, nowMs - this.sinceMs);
   }
 }

@@ -138,7 +138,7 @@ Deno.test("A group that repeats its commit stays stuck under a new coordinator",
 clusterTest("A stopped broker counts as drained only if that was ordered", { brokerCount: 3 }, async (cluster) => {
   const [first, ...others] = cluster.brokers;
   await adminText("drain 1", first);
-  for (const broker of others) await broker.stop();
+  for (const broker of others) await broker.terminate();
   const states = async () =>
     (await admin("brokers", first)).map(({ state, draining }) => `${state} ${draining}`).join();
   await until(async () => await states() === "up false,stopped true,stopped false", "the drain of broker 1 alone");
