@@ -30,6 +30,8 @@ export async function* partitionsOf(disk: Disk, folders: DataFolders) {
         if (!location) continue;
         yield {
           partition: `${topic}/${index}`,
+          topicId,
+          index: Number(index),
           topicFolder: `${parent}/${topic}`,
           folder: location.directory,
           isDeleted,

@@ -1,3 +1,4 @@
+import { linkPrefix } from "../backup/snapshots/snapshot_store.ts";
 import { offsetsText, union } from "../base/offset_range.ts";
 import type { DataFolders } from "../cluster/topics/data_folders.ts";
 import { storedCompaction } from "../cluster/topics/stored_policy.ts";
@@ -9,6 +10,8 @@ import { readSnapshot } from "../storage/side_files/producer_snapshot.ts";
 import { WalReader } from "../storage/wal/wal_reader.ts";
 import { type Disk, ignoreDiskError } from "../volume/disk/disk.ts";
 import { exists } from "../volume/disk/exists.ts";
+import { listIfExists } from "../volume/disk/list_if_exists.ts";
+import { SNAPSHOTS_FOLDER } from "../volume/layout.ts";
 import { type Damage, partitionsOf } from "./damage.ts";
 
 const MAY_PASS = "If the error may pass, do not repair: brokers keep trying.";
@@ -22,7 +25,7 @@ export async function findLostRecords(disk: Disk, folders: DataFolders): Promise
   const options = { walReader: new WalReader(), assignedMs: -Infinity };
   const compacts = await storedCompaction(disk, folders.home);
   const damages: Damage[] = [];
-  for await (const { partition, topicFolder, folder, isDeleted } of partitionsOf(disk, folders)) {
+  for await (const { partition, topicFolder, folder, isDeleted, ...identity } of partitionsOf(disk, folders)) {
     const losses = await recordedLosses(disk, folder);
     const known = { isUnserved: isDeleted, compacts: await compacts(topicFolder) };
     const current = (await surveyFolder(disk, folder, { ...options, ...known }).catch(ignoreDiskError))?.losses;
@@ -30,7 +33,8 @@ export async function findLostRecords(disk: Disk, folders: DataFolders): Promise
     const isHidden = async ({ segment, mayPass }: Loss) =>
       mayPass || await exists(disk, `${folder}/${stubPathOf(segment)}`);
     if (losses.length > 0 && (current?.length !== 0 || (await Array.fromAsync(losses, isHidden)).includes(true))) {
-      const effect = effectOf(partition, losses, await mayHaveTransactions(disk, folder));
+      const copies = await copiesInSnapshots(disk, folder, identity, losses).catch(ignoreDiskError) ?? [];
+      const effect = [effectOf(partition, losses, await mayHaveTransactions(disk, folder)), ...copies].join(" ");
       damages.push({ files: [folder], effect, repair: () => acceptLosses(disk, folder, losses) });
     } else if (current?.length) {
       const problems = current.map(({ problem }) => problem).join("; ");
@@ -41,6 +45,28 @@ export async function findLostRecords(disk: Disk, folders: DataFolders): Promise
     }
   }
   return damages;
+}
+
+/** Names a snapshot's link to each file that is missing. A link to a file that is there has the same damage. */
+async function copiesInSnapshots(
+  disk: Disk,
+  folder: string,
+  partition: { readonly topicId: string; readonly index: number },
+  losses: readonly Loss[],
+): Promise<string[]> {
+  const foldersIn = async (path: string) =>
+    (await listIfExists(disk, path)).filter(({ isFolder }) => isFolder).map(({ name }) => `${path}/${name}`);
+  // A link is on the volume of its file.
+  const snapshots = await foldersIn(folder.replace(/(\/\.deleted)?\/[^/]+\/\d+$/, `/${SNAPSHOTS_FOLDER}`));
+  const prefixes = (await Array.fromAsync(snapshots, foldersIn)).flat().map((links) => linkPrefix(links, partition));
+  const lines = [];
+  for (const { segment } of losses) {
+    if (await exists(disk, `${folder}/${segment}`)) continue;
+    const found = await Array.fromAsync(prefixes, (prefix) => exists(disk, prefix + segment));
+    const prefix = prefixes[found.lastIndexOf(true)];
+    if (prefix !== undefined) lines.push(`A snapshot has ${segment} as ${prefix}${segment}.`);
+  }
+  return lines;
 }
 
 function effectOf(partition: string, losses: readonly Loss[], hasTransactions: boolean): string {

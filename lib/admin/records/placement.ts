@@ -20,8 +20,10 @@ const MIN_FIT = 0.9;
 
 interface Habit {
   readonly partitioner: Partitioner;
-  /** All that the keys of the topic fit. Missing if it has none, or they are in doubt. */
+  /** All that the keys of the topic fit. Missing if it has no keys, or they fit none. */
   readonly fitting?: readonly Partitioner[] | undefined;
+  /** The number of partitions that some of the keys were written with. */
+  readonly formerCount?: number;
   /** Why the keys that the topic has may be in other partitions than this partitioner says. */
   readonly doubt?: string;
 }
@@ -73,9 +75,11 @@ export class Placement {
     const keyed = records.filter(({ key }) => key?.length);
     if (keyed.length === 0) return undefined;
     const partitions = await this.leaders.partitionsOf(this.topic);
-    const { fitting } = this.#habit ??= await habitOf(this.leaders, partitions);
+    const { fitting, formerCount = partitions.length } = this.#habit ??= await habitOf(this.leaders, partitions);
     return keyed.find(({ key, partition }) =>
-      fitting?.every((one) => partitionOfKey(key!, partitions.length, one) !== partition)
+      fitting?.every((one) =>
+        [partitions.length, formerCount].every((count) => partitionOfKey(key!, count, one) !== partition)
+      )
     );
   }
 }
@@ -107,9 +111,10 @@ async function habitOf(leaders: Leaders, partitions: readonly TopicPartition[]):
   const present = fitting(count);
   if (present.length > 0) return { partitioner: present[0], fitting: seen.length > 0 ? present : undefined };
   for (let formerCount = count - 1; formerCount > 1; formerCount--) {
-    const [partitioner] = fitting(formerCount);
-    if (partitioner === undefined) continue;
-    return { partitioner, doubt: `${topic} has keys from the time when it had ${counted(formerCount, "partition")}` };
+    const former = fitting(formerCount);
+    if (former.length === 0) continue;
+    const doubt = `${topic} has keys from the time when it had ${counted(formerCount, "partition")}`;
+    return { partitioner: former[0], fitting: former, formerCount, doubt };
   }
   return { partitioner: "java", doubt: `the keys of ${topic} follow no single partitioner that kaas knows` };
 }

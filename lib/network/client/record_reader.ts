@@ -65,6 +65,8 @@ export class RecordReader {
   /** Fetch order. A partition that was just served moves to the back, so that no partition starves. */
   readonly #ranges = new Set<Range>();
   #isIdle = false;
+  /** Whether damaged records are asked for again until the timeout, since a backup may heal them. */
+  awaitsHealing = true;
 
   /**
    * @param partitionBytes how much one poll fetches of each partition
@@ -139,6 +141,7 @@ export class RecordReader {
   async poll(): Promise<Iterable<ReadRecord>> {
     const fetched = new Map<Range, Fetched>();
     const overtaken: Range[] = [];
+    const damaged: Range[] = [];
     const open = [...this.#ranges].filter(({ offset, endOffset }) => offset < endOffset);
     await this.leaders.ask(open, async (nodeId, led) => {
       const { brokers } = this.leaders;
@@ -161,12 +164,16 @@ export class RecordReader {
         partitions.flatMap((one) => {
           const key = keysOf(led, topic, topicId).get(one.partitionIndex)!;
           if (one.errorCode === ErrorCode.OFFSET_OUT_OF_RANGE) overtaken.push(key);
+          else if (one.errorCode === ErrorCode.CORRUPT_MESSAGE && !this.awaitsHealing) damaged.push(key);
           else if (one.errorCode !== ErrorCode.NONE) return [{ key, errorCode: one.errorCode }];
           else if (one.records?.length) fetched.set(key, one);
           return [];
         })
       );
     }, "Read");
+    if (damaged.length > 0) {
+      throw new BrokerRefusal(`${partitionKey(damaged[0])} at offset ${damaged[0].offset}`, ErrorCode.CORRUPT_MESSAGE);
+    }
     await this.#skipDeleted(overtaken);
     this.#isIdle = fetched.size === 0;
     return this.#recordsOf(open.filter((range) => fetched.has(range)), fetched);

@@ -156,6 +156,7 @@ if (s3Tool("weed") !== null) {
 
 browserTest("A restore in the console names a backup folder that is not mounted", async (tab) => {
   using store = temporaryFolder();
+  await Deno.mkdir(`${store.path}/mount`);
   await using broker = await startServed({ settings: { "backup.url": `${store.url}/mount` } });
   await broker.admin("topics create orders --partitions 1");
   await broker.admin("backup run");

@@ -92,6 +92,10 @@ Deno.test("produce --json refuses an edited key that would stay in the partition
   await kaas("produce t --json --partitioner java", linesOf([edited])).output();
   const places = (await kaas("consume t -f %k%p,").output()).split(",").slice(0, -1);
   assert.deepEqual([places.length, new Set(places).size], [81, 40]);
+  await kaas("topics alter t --partitions 7 --yes").ended;
+  const shifted = lines.map((line) => ({ ...line, partition: (line.partition + 1) % 4 }));
+  assert.match((await kaas("produce t --json", linesOf(shifted)).ended).err, /send its key to another/);
+  await kaas("produce t --json", linesOf(lines)).output();
 });
 
 Deno.test("produce --json refuses an export whose schema ID is from another registry", async () => {

@@ -144,6 +144,17 @@ lossTest("No copy of a crashed leader's last segment ends its loss until a perso
   await broker.isWhole();
 });
 
+lossTest("kaas repair names a snapshot's copy of a missing segment", {}, async (broker) => {
+  await broker.write("abcdef");
+  await broker.says("snapshots create s");
+  const { path } = await lose(broker, "terminate", 1);
+  await broker.reports(/t\/0 lacks offsets 2 to 3/);
+  await broker.repairShows(/A snapshot has \S+02\.log as \S+\/\.snapshots@kaas\/\S+02\.log\./);
+  const [link] = globSync(path.replace(/\/t\/0\//, "/.snapshots@kaas/*/*/*-0."));
+  putBack(link, path);
+  await broker.serves("abcdef");
+});
+
 lossTest("Another partition's file is set aside, even if its size is right", { partitions: 2 }, async (broker) => {
   await broker.write("abcdef");
   await broker.write("uvwxyz", { partition: 1 });

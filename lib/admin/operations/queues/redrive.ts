@@ -78,7 +78,11 @@ export async function redrive(
   const leaders = client.leaders();
   const deadLetterTopic = await deadLetterTopicOf(client, groupId);
   const sources = new Set((await sharePositions(client, groupId)).map(partitionKey));
-  if (sources.size === 0) throw new CommandFailure(`share group ${groupId} reads no topic that this user may describe`);
+  if (sources.size === 0) {
+    throw new CommandFailure(
+      `share group ${groupId} reads no topic that this user may describe, or its topics have been deleted`,
+    );
+  }
   const progress = await RedriveProgress.load(client, groupId, deadLetterTopic);
   const partitions = await leaders.partitionsOf(deadLetterTopic);
   const ends = await offsetsAt(leaders, partitions, LATEST);

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { nextTurn } from "../../../../lib/base/clock.ts";
 import { LogProbe, type LogProbeOptions, UNKNOWN_LAG } from "../../../../lib/broker/metrics/log_probe.ts";
+import { BEYOND_THE_END } from "../../../../lib/protocol/messages/describe_lag.ts";
 import { findByTime } from "../../../../lib/protocol/records/time_lookup.ts";
 import { withSimulatedBroker } from "../../../support/brokers/simulated_broker.ts";
 import { TransactionalClient } from "../../../support/clients/transactional_client.ts";
@@ -29,8 +30,8 @@ function probeTest(name: string, find: LogProbeOptions["findByTime"], run: (lags
     }));
 }
 
-probeTest("LogProbe reports an unknown lag, not 0, for an offset past the log end", findByTime, async (lagsAt) => {
-  assert.deepEqual(await lagsAt([10, 11]), [{ lag: 0, lagMs: 0 }, UNKNOWN_LAG]);
+probeTest("LogProbe names an offset past the log end, and gives it no lag of 0", findByTime, async (lagsAt) => {
+  assert.deepEqual(await lagsAt([10, 11]), [{ lag: 0, lagMs: 0 }, { ...UNKNOWN_LAG, lag: BEYOND_THE_END }]);
 });
 
 probeTest(

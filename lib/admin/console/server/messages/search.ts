@@ -65,6 +65,7 @@ function sizeOf({ key, value, headers }: ReadRecord): number {
 function readerOf({ leaders }: Source, topic: string, ranges: readonly OffsetRange[]): RecordReader {
   const partitionBytes = Math.min(1 << 20, Math.ceil(ROUND.bytes / ranges.length));
   const reader = new RecordReader(leaders, "read_committed", partitionBytes, MAX_HEADERS + 1);
+  reader.awaitsHealing = false;
   for (const { partition, start, end } of ranges) reader.add({ topic, partition, offset: start, endOffset: end });
   return reader;
 }
