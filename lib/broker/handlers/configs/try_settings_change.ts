@@ -4,9 +4,11 @@ import { ErrorCode, isRefusal, type Refusal } from "../../../base/errors.ts";
 import { alterBroker } from "../../../cluster/broker_alteration.ts";
 import { type Alteration, AlterOperation } from "../../../config/alteration.ts";
 import type { BrokerConfig } from "../../../config/broker_config.ts";
-import { describeBrokerConfig, describeTopicConfig, describeValues } from "../../../config/description.ts";
+import { describeBrokerConfig, describeValues } from "../../../config/description.ts";
+import { formatSetting } from "../../../config/setting.ts";
 import { alterTopic } from "../../../config/topic_alteration.ts";
-import { effectiveSettings, type TopicOverrides } from "../../../config/topic_config.ts";
+import { exactSetting, type TopicOverrides } from "../../../config/topic_config.ts";
+import { topicSetting, type TopicSettingName } from "../../../config/topic_settings.ts";
 import { trySettingsChangeRequest, trySettingsChangeResponse } from "../../../protocol/messages/try_settings_change.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
@@ -80,11 +82,9 @@ function unlessRefused<Values extends object>(outcome: object | Refusal, present
 
 /** Without `overrides`, returns the broker's own settings and its defaults for topics. Secrets stay hidden. */
 function valuesOf(keys: readonly string[], config: BrokerConfig, overrides?: TopicOverrides): (string | null)[] {
-  const spec = { ...describeValues, keys };
-  const own = overrides ?? new Map();
-  const all = [
-    ...describeTopicConfig({ overrides: own, settings: effectiveSettings(own, config) }, config, spec),
-    ...overrides ? [] : describeBrokerConfig(config, spec),
-  ];
-  return keys.map((key) => all.find(({ name }) => name === key)?.value ?? null);
+  return keys.map((key) => {
+    const setting = topicSetting(key);
+    if (setting) return formatSetting(setting, exactSetting(key as TopicSettingName, overrides ?? new Map(), config));
+    return overrides ? null : describeBrokerConfig(config, { ...describeValues, keys: [key] }).at(0)?.value ?? null;
+  });
 }
