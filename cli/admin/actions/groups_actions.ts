@@ -73,10 +73,11 @@ export async function describe(context: CommandContext, groupIds: string[], opti
 
 function reportText(report: GroupReport): string {
   const { groupId, type, state, assignor, members, offsets, progress } = report;
+  const isLagPartial = progress === "out of range" || progress === "no commit";
   const head = printable(`${groupId}: ${type} group, ${state}${assignor === "" ? "" : `, assignor ${assignor}`}, `) +
-    `${counted(members.length, "member")}, lag ${
-      progress === "out of range" ? report.totalLag || "-" : report.totalLag
-    }${progress && progress !== "caught up" ? `, ${progress}` : ""}\n`;
+    `${counted(members.length, "member")}, lag ${isLagPartial ? report.totalLag || "-" : report.totalLag}${
+      progress && progress !== "caught up" ? `, ${progress}` : ""
+    }\n`;
   const memberTable = members.length === 0 ? "" : table(
     ["MEMBER", "INSTANCE", "CLIENT", "HOST", "PARTITIONS", ...type === "streams" ? ["TASKS", "STANDBY"] : []],
     members.map((member) => [
