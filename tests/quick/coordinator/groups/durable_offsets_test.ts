@@ -17,6 +17,7 @@ for (const groupId of ["g", "long".repeat(200)]) {
       leaderEpoch: 3,
       metadata: "",
       committedAtMs: 2e12,
+      firstCommittedAtMs: 1e12,
       expiresAtMs: -1,
     };
     const variants = [{}, {}, { metadata: "mé" }, { expiresAtMs: 5 }, { topicId: undefined }, { offset: 2n ** 60n }];

@@ -49,6 +49,7 @@ const offset: CommittedOffset = {
   leaderEpoch: 7,
   metadata: "où j'étais \u{1f600}",
   committedAtMs: 1_700_000_000_456,
+  firstCommittedAtMs: 1_700_000_000_123,
   expiresAtMs: -1,
   sequence: 2 ** 40,
 };

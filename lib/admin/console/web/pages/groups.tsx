@@ -20,10 +20,6 @@ const targets = {
   shift: "Shift by a number",
 };
 
-function progressOf({ progress }: GroupSummary) {
-  return progress === null ? "–" : <State is={progress} />;
-}
-
 export function GroupsPage() {
   return (
     <Page title="Groups">
@@ -278,4 +274,8 @@ function ResetFields({ topics }: { topics: string[] }) {
       {to === "shift" && <Field label="Shift" name="value" type="number" placeholder="-100 goes back" required />}
     </>
   );
+}
+
+function progressOf({ progress }: GroupSummary) {
+  return progress === null ? "–" : <State is={progress} />;
 }
