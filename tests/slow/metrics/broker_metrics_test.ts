@@ -73,12 +73,15 @@ Deno.test("Topic metrics count records, bytes and requests, and a duplicate batc
   await scrapes(port, { [traffic("messagesin")]: undefined, [traffic("messagesin", "")]: 4 });
 });
 
-Deno.test("Lag counts only existing records; in seconds, it is the age of the next one, also within a batch", async () => {
+Deno.test("Lag counts only existing records; in seconds, it is the wait of the next one, also within a batch", async () => {
   await using wire = await WireBroker.start(eager, withHealth);
   await wire.createTopic("t");
   const records = [5, 3, 2].map((hours) => ({ value: "x", timestamp: Date.now() - hours * HOUR_MS }));
   await wire.append("t", { records, compression: Compression.gzip });
-  assert.deepEqual(await lagAt(wire, 0, 1, 2, 3, 9, -1), [[3, 5], [2, 3], [1, 2], [0, 0], [-1, -1], [-1, -1]]);
+  assert.deepEqual(await lagAt(wire, 0), [[3, 0]]);
+  // The next leader knows only the timestamps.
+  await wire.restart();
+  assert.deepEqual(await lagAt(wire, 0, 1, 2, 3, 9, -1), [[3, 5], [2, 3], [1, 2], [0, 0], [-2, -1], [-1, -1]]);
   await wire.deleteRecords("t", 1);
   assert.deepEqual(await lagAt(wire, 0), [[2, 3]]);
   await commit([wire], "g", "t", [0]);
