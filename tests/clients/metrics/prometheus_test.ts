@@ -204,7 +204,7 @@ clusterTest("Dashboard and alert queries return data, and no metric is counted t
 
   const facts = [
     `sum(kafka_consumergroup_lag{consumergroup=${JSON.stringify(GROUP)}}) == 7`,
-    "count(kaas_consumergroup_lag_seconds >= 3600) == 6",
+    "count(kaas_consumergroup_lag_seconds > 0) == 6",
     "sum(kafka_topic_partition_current_offset) == 12",
     "sum(kafka_topic_partitions) == 6",
     "sum(kafka_topic_partition_replicas) == 18",
@@ -214,7 +214,7 @@ clusterTest("Dashboard and alert queries return data, and no metric is counted t
     'kafka_brokers{pod="main-3"} == 3',
     "sum(up) == 5",
     "abs(time() - kaas_standby_point_timestamp_seconds) < 3600",
-    'ALERTS{alertname="KaasConsumerBehind"}',
+    "max(kaas_consumergroup_lag_seconds) < 3600",
   ];
   for (const query of [...facts, ...scraped, ...strimziSeries]) await prometheus.finds(query);
   await promtool(["check", "config", "--lint-fatal", `${prometheus.folder}/prometheus.yml`]);
@@ -240,6 +240,8 @@ clusterTest("Dashboard and alert queries return data, and no metric is counted t
       "kafka_brokers == 1",
       "sum(kafka_topic_partition_in_sync_replica) == 6",
       'ALERTS{alertname="KaasProcessDown"}',
+      // A new leader knows only the records' timestamps, which are old.
+      'ALERTS{alertname="KaasConsumerBehind"}',
       ...facts,
     ]
   ) {
