@@ -156,8 +156,8 @@ export class RecordEncoder {
   }
 
   /**
-   * An export marks all that its own registry decodes. So unmarked data that a schema of this cluster decodes has its ID from
-   * another registry, and consumers would read it with the wrong schema. Returns a promise if it has to look that up first.
+   * An export from kaas marks all that its registry decodes. Other data that a schema of this cluster decodes may have its ID
+   * from another registry, and consumers would then misread it. Returns a promise if it has to look that up first.
    */
   #refuseForeign(record: InputRecord, part: RecordPart, content: Content | null = null, schema: object | undefined) {
     if (schema !== undefined || content === null) return;
@@ -173,8 +173,8 @@ export class RecordEncoder {
     const known = this.#targets[part].get(named.id);
     if (known && decodes(known, header ? Buffer.concat([named.rest, Buffer.from(content)]) : named.rest)) {
       throw new SyntaxError(
-        `the ${part} names schema ${named.id} of another registry, and this cluster has its own schema ${named.id}. ` +
-          "If the two are the same, give --yes",
+        `the ${part} names schema ${named.id}, and the export does not say which schema that was. If this cluster has the ` +
+          "same schema under that ID, give --yes",
       );
     }
   }

@@ -104,7 +104,7 @@ Deno.test("produce --json refuses an export whose schema ID is from another regi
   await kaas("schemas register order - --type avro", JSON.stringify(record("Order", { id: "long" }))).output();
   const exported = (...bytes) => linesOf([{ topic: "far", value: { base64: Uint8Array.from(bytes).toBase64() } }]);
   const { code, err } = await kaas("produce t --json", exported(0, 0, 0, 0, 1, 2)).ended;
-  assert.match(err, /names schema 1 of another registry/);
+  assert.match(err, /names schema 1, and the export does not say which/);
   assert.equal(code, 1);
   await kaas("produce t --json", exported(0, 0, 0, 0, 9, 2)).output();
   await kaas("produce t --json --yes", exported(0, 0, 0, 0, 1, 2)).output();

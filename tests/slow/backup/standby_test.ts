@@ -146,7 +146,7 @@ Deno.test("diverged exports the schemas that only the old site has, so that its 
   const site = await sites.start(folder);
   await Rest.of(site.broker).register("t-value", record("T", { other: ["null", "int"] }));
   await at(site, `schemas import ${file} --context old`);
-  const { code, err } = await startCommand(`127.0.0.1:${site.port}`, `produce t --json ${file}`, []).ended;
+  const { code, err } = await startCommand(`127.0.0.1:${site.port}`, `produce t --json --yes ${file}`, []).ended;
   assert.deepEqual([code, err], [0, "Skipped 1 line of schemas.\n"]);
   assert.equal(await at(site, "consume t"), '{"to":{}}\n');
 });
