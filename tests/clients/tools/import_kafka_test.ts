@@ -110,7 +110,7 @@ Deno.test("A broker refuses a Kafka log directory, but serves the same content a
   assert.deepEqual(expected.records.map(({ length }) => length), [7, 5, 1, 1, 0]);
   assert.deepEqual(expected.offsets.map(([{ partitions }]) => partitions[0].committedOffset), [4, 5]);
   assert.match((await importIt()).err, /is running/);
-  await admin("configs alter --all-brokers --set log.retention.ms=9999999999", kafka);
+  await admin("configs alter --all-brokers --set log.retention.ms=9999999999 --yes", kafka);
   for (const { configs } of Object.values<{ configs: Record<string, string> }>(expected.topics)) {
     configs["retention.ms"] ??= "9999999999";
   }
