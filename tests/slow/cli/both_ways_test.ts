@@ -95,7 +95,7 @@ const STEPS = [
   }, /Erased 2 records.*kaas snapshots delete/s],
   [(file) => `delete-records --from-file ${file} --yes`, "deleteRecords", {
     cuts: ["t", "c"].map((topic) => ({ topic, partition: 0, offset: -1 })),
-  }, /t +0 +100.*c\/0: the topic's cleanup.policy lacks delete/s],
+  }, /c: the topic's cleanup.policy lacks delete.*nothing was deleted/],
   ["topics clone t t2 --snapshot s", "cloneTopic", { ...t, newName: "t2", snapshot: "s" }, /t2 created from t/],
   ["topics clone t t --snapshot s", "cloneTopic", { ...t, newName: "t", snapshot: "s" }, /needs a new name/],
   ["topics delete t2 --yes", "deleteTopic", { topic: "t2" }, /can be undeleted until/],

@@ -11,9 +11,13 @@ import { keysOf } from "../../../network/client/leaders.ts";
 import { findOffsets, LATEST } from "../../../network/client/offsets.ts";
 import { partitionKey } from "../../../partition_state.ts";
 import { deleteRecordsRequest, deleteRecordsResponse } from "../../../protocol/messages/delete_records.ts";
+import { metadataRequest, metadataResponse } from "../../../protocol/messages/metadata.ts";
+import { ZERO_UUID } from "../../../protocol/schema.ts";
+import { operationBits } from "../../../security/authorization/acl.ts";
+import { describeConfigs, ResourceType } from "../configs.ts";
 import { brokersWithoutErasure, erase } from "../erase_requests.ts";
 import { existingTopics } from "../partitions.ts";
-import { topicFacts } from "./basis.ts";
+import { topicFacts, valueFact } from "./basis.ts";
 import { cutFileLines } from "./erasure_receipt.ts";
 import { type Plan, type Progress, shortList } from "./plan.ts";
 import { remainingCopies } from "./remaining_copies.ts";
@@ -21,18 +25,21 @@ import { remainingCopies } from "./remaining_copies.ts";
 /** The first offset of a partition to keep; {@link LATEST} keeps nothing. */
 export type Cut = TopicPartition & { readonly offset: number };
 
+const COMPACTED = "the topic's cleanup.policy lacks delete; add that, remove keys with tombstones, or erase records";
 /** DeleteRecords has no error messages. */
-const REASONS: Readonly<Record<number, string>> = {
-  [ErrorCode.POLICY_VIOLATION]: "the topic's cleanup.policy lacks delete; add that, or remove keys with tombstones",
-};
+const REASONS: Readonly<Record<number, string>> = { [ErrorCode.POLICY_VIOLATION]: COMPACTED };
 
 export interface RecordDeletion {
   readonly cuts: readonly Cut[];
 }
 
-/** Deletes nothing if a partition does not exist, or ends before its cut. One without a leader does not stop the others. */
+/**
+ * Deletes nothing if a topic is only compacted, or if a partition does not exist or ends before its cut. One without a
+ * leader does not stop the others.
+ */
 export async function planRecordDeletion(client: ClusterClient, params: RecordDeletion): Promise<Plan<RecordDeletion>> {
   const topics = await existingTopics(client, [...new Set(params.cuts.map(({ topic }) => topic))]);
+  await refuseCompacted(client, topics.map(({ name }) => name!));
   const ends = new Map<Cut, number>();
   const unreached = await findOffsets(client.leaders(), params.cuts, LATEST, (cut, end) => ends.set(cut, end))
     .catch((error: Error) => ends.size === 0 ? Promise.reject(error) : error);
@@ -50,7 +57,10 @@ export async function planRecordDeletion(client: ClusterClient, params: RecordDe
       effects: cuts.map((cut) => `${partitionKey(cut)}: the records before offset ${cut.offset} are deleted`),
     },
     pinned: { cuts: pinned },
-    basis: () => topicFacts(topics),
+    basis: () => [
+      ...topicFacts(topics),
+      ...params.cuts.map((cut) => valueFact(partitionKey(cut), ends.has(cut) ? "available" : "unavailable")),
+    ],
     async run(progress) {
       const { done, failures } = await deleteRecords(client, cuts);
       const removal = await removeBytes(client, done, progress);
@@ -67,6 +77,23 @@ export async function planRecordDeletion(client: ClusterClient, params: RecordDe
       };
     },
   };
+}
+
+/** Asking for settings that the caller may not see would be audited, so there the refusal is left to the leaders. */
+async function refuseCompacted(client: ClusterClient, names: readonly string[]): Promise<void> {
+  const { topics } = await client.any(metadataRequest, metadataResponse, {
+    topics: names.map((name) => ({ name, topicId: ZERO_UUID })),
+    allowAutoTopicCreation: false,
+    includeTopicAuthorizedOperations: true,
+  });
+  const visible = topics.filter((one) => one.topicAuthorizedOperations & operationBits("DescribeConfigs"))
+    .map(({ name }) => ({ type: ResourceType.topic, name: name! }));
+  for (const { resource, configs } of await describeConfigs(client, visible)) {
+    const policy = configs.find(({ name }) => name === "cleanup.policy")?.value;
+    if (policy?.includes("compact") && !policy.includes("delete")) {
+      throw new CommandFailure(`${resource.name}: ${COMPACTED}; nothing was deleted`);
+    }
+  }
 }
 
 /** Kafka's DeleteRecords only moves the start of the log, and leaves the bytes in the segment that has that start. */

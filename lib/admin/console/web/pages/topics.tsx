@@ -131,15 +131,10 @@ export function TopicPage({ name, tab }: { name: string; tab: string }) {
   );
 }
 
-function TopicActions({ topic: { name: topic, rights, partitionCount, retention } }: { topic: Topic }) {
-  const cutsOf = ({ partition, before }: Record<string, string>) => {
-    if (retention?.policy.includes("delete") === false) {
-      throw new Error(
-        "The topic's cleanup.policy lacks delete. Add that, remove keys with tombstones, or erase messages.",
-      );
-    }
-    return { cuts: [{ topic, partition: optional(partition) ?? null, offset: optional(before) ?? -1 }] };
-  };
+function TopicActions({ topic: { name: topic, rights, partitionCount } }: { topic: Topic }) {
+  const cutsOf = ({ partition, before }: Record<string, string>) => ({
+    cuts: [{ topic, partition: optional(partition) ?? null, offset: optional(before) ?? -1 }],
+  });
   const recordOf = ({ key, value, headers, partition, tombstone }: Record<string, string>) => ({
     topic,
     partition: optional(partition),
