@@ -46,5 +46,6 @@ const sentences: Readonly<Record<number, string>> = {
   [ErrorCode.UNKNOWN_MEMBER_ID]: "the group has members; stop them first",
   [ErrorCode.OFFSET_OUT_OF_RANGE]: "the offset is not in the log",
   [ErrorCode.CORRUPT_MESSAGE]: "CORRUPT_MESSAGE: records are damaged or lost; kaas health says which, and what to do",
+  [ErrorCode.KAFKA_STORAGE_ERROR]: "KAFKA_STORAGE_ERROR: its files cannot be read or written; kaas health says why",
   [ErrorCode.POLICY_VIOLATION]: "the topic's settings forbid it",
 };
