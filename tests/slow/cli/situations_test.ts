@@ -1,28 +1,32 @@
 /**
- * Something happens between a preview and its confirmation. Each change of the console has a row here, with its command
- * if that asks a question. What was confirmed runs once, or else nothing changes and the refusal says why.
+ * Something happens between a preview and its confirmation. Each change of the console has a row, with its command if
+ * that asks a question. What was confirmed runs once, or else nothing changes and the refusal says why.
  */
 
 import assert from "node:assert/strict";
 import { connect, createServer } from "node:net";
 import { operations } from "../../../lib/admin/console/server/thread.ts";
 import { orders, startServed } from "../../clients/console/served.ts";
-import { WireClient } from "../../support/brokers/wire_broker.ts";
-import { aclOf } from "../../support/clients/loose_client.ts";
-import { RawClient } from "../../support/clients/raw_client.ts";
 import { startCommand } from "../../support/clients/record_commands.ts";
-import { succeeds, transactionalAt } from "../../support/clients/wire_transactions.ts";
 import { run } from "../../support/processes/command_line.ts";
 import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
-
-const all = (topic) => ({ topic, partition: null });
-const write = (topic) => ["produce", { topic, partition: 0, key: null, value: "order-1", headers: [] }];
-const creation = (topic) => ["createTopic", { topic, partitions: 2, settings: {} }];
-const retention = (name, value) => ({ kind: "topic", name, setting: "retention.ms", value });
-const shift = (name, by) => ({ group: name, partitions: [all(name)], to: { kind: "shift", by } });
-const quota = (user, value) => ({ holder: { user }, quota: "producer_byte_rate", value });
-const aclFor = (name) => aclOf({ principal: "User:bob", type: "topic", name, operation: "Read" });
-const password = (user, isNew) => ({ user, password: "p", isNew });
+import {
+  aclFor,
+  all,
+  assertFate,
+  confirms,
+  creation,
+  prepared,
+  previewed,
+  quota,
+  retention,
+  ROWS,
+  RUNS,
+  seenByClients,
+  shift,
+  write,
+} from "./situation_rows.ts";
+import { meanwhile, meanwhileSync, openTransaction } from "./somebody_else.ts";
 
 /** What somebody else does meanwhile to the topic, group, snapshot or user of a name, and what the refusal must say. */
 const SITUATIONS = {
@@ -47,105 +51,46 @@ const SITUATIONS = {
   aclRemoved: (t) => [[["deleteAcl", aclFor(t)]], /no ACL matches/],
   rebalanced: () => [[["rebalance", { by: "load", release: false }]], /policy was count, and is load now/],
 };
-const OF_TOPICS = ["recreated", "undeleted", "restored", "deleted", "grown"];
 
-async function deletedTopic(site, topic) {
-  await site.admin(`topics clone ${topic} ${topic}-gone`);
-  await site.admin(`topics delete ${topic}-gone --yes`);
-  const { topicId } = (await site.call("deletedTopics")).body.find(({ name }) => name === `${topic}-gone`);
-  return { topic: `${topic}-gone`, topicId };
-}
+const OTHER_EFFECTS = /nothing was changed.*would have other effects now/;
+const GROWN = /nothing was changed.*estimate of what goes has grown/;
 
-async function openTransaction(site, name) {
-  using client = await RawClient.connect(site.port);
-  const producer = await transactionalAt(new WireClient(client), name);
-  await succeeds(() => producer.produce(name, 1, ["open"]));
-}
-
-/** `input` also prepares what only this change needs. `meets` has the situations that can touch the change. */
-const ROWS = {
-  createTopic: { input: (t) => creation(`${t}-new`)[1], meets: ["created"] },
-  addPartitions: { input: (topic) => ({ topic, partitions: 5 }), meets: OF_TOPICS },
-  deleteTopic: { input: (topic) => ({ topic }), command: (t) => `topics delete ${t}`, meets: OF_TOPICS },
-  deleteRecords: {
-    input: (t) => ({ cuts: [{ ...all(t), offset: -1 }] }),
-    command: (t) => `delete-records --topic ${t}:0 --before-offset 2`,
-    meets: OF_TOPICS,
-  },
-  eraseRecords: {
-    input: (t) => ({ targets: [all(t)], search: { filter: "order-1", filterIn: "key" } }),
-    command: (t) => `erase ${t} --filter offset==1`,
-    meets: OF_TOPICS,
-  },
-  alterSetting: {
-    input: (t) => retention(t, "7"),
-    command: (t) => `topics alter ${t} --config retention.ms=7`,
-    meets: [...OF_TOPICS, "written", "set"],
-  },
-  produce: { input: (t) => write(t)[1], meets: OF_TOPICS },
-  resetOffsets: { input: (t) => shift(t, -1), meets: ["recreated", "deleted", "grown", "committed"] },
-  deleteGroup: { input: (group) => ({ group }), meets: ["committed"] },
-  undeleteTopic: {
-    input: async (t, site) => ({ ...await deletedTopic(site, t), newName: t, replaces: true }),
-    meets: [...OF_TOPICS, "written"],
-  },
-  purgeTopic: { input: (t, site) => deletedTopic(site, t), meets: [] },
-  createSnapshot: { input: (t) => ({ name: null, topics: [t] }), meets: [] },
-  deleteSnapshot: { input: (snapshot) => ({ snapshot }), command: (t) => `snapshots delete ${t}`, meets: ["retaken"] },
-  cloneTopic: { input: (t) => ({ snapshot: t, topic: t, newName: `${t}-new` }), meets: ["created", "retaken"] },
-  restoreTopic: { input: (t) => ({ snapshot: t, topic: t }), meets: [...OF_TOPICS, "written", "retaken"] },
-  restoreBackedUpTopic: {
-    input: (t, site) => site.admin("backup run").then(() => ({ backup: null, topic: t, newName: t })),
-    meets: ["recreated", "grown"],
-  },
-  runBackup: { input: () => ({}), meets: [] },
-  verifyBackup: { input: () => ({ backup: null }), meets: [] },
-  abortTransaction: { input: (t, site) => openTransaction(site, t).then(() => ({ transactionalId: t })), meets: [] },
-  abortHanging: { input: (topic) => ({ topic, partition: 0, startOffset: 0 }), meets: ["recreated"] },
-  setPassword: {
-    input: (t, site) => site.call("setPassword", password(t, true)).then(() => password(t, false)),
-    meets: ["userDeleted"],
-  },
-  deleteUser: {
-    input: (user, site) => site.call("setPassword", password(user, true)).then(() => ({ user })),
-    meets: ["userDeleted"],
-  },
-  alterQuota: { input: (t) => quota(t, "1MiB"), meets: ["limited"] },
-  createAcls: { input: (t) => ({ acls: [aclFor(t)] }), meets: [] },
-  deleteAcl: {
-    input: (t, site) => site.call("createAcls", { acls: [aclFor(t)] }).then(() => aclFor(t)),
-    meets: ["aclRemoved"],
-  },
-  drain: { input: () => ({ nodeId: 0 }), meets: [] },
-  cancelDrain: { input: () => ({ nodeId: 0 }), meets: [] },
-  forgetBroker: { input: () => ({ nodeId: 7 }), meets: [] },
-  rebalance: { input: () => ({ by: "count", release: false }), meets: ["rebalanced"] },
+/** Situations that stop only some of the changes which they touch, and the fate of each of those changes. */
+const MIXED_SITUATIONS = {
+  compacted: [(t) => [["alterSetting", { ...retention(t, "compact"), setting: "cleanup.policy" }]], {
+    addPartitions: OTHER_EFFECTS,
+    deleteRecords: /cleanup.policy lacks delete.*nothing was deleted/,
+    eraseRecords: RUNS,
+    alterSetting: OTHER_EFFECTS,
+    produce: /key/,
+    restoreTopic: RUNS,
+  }],
+  trimmed: [(t) => [["deleteRecords", { cuts: [{ topic: t, partition: 0, offset: 2 }] }]], {
+    deleteRecords: RUNS,
+    eraseRecords: OTHER_EFFECTS,
+    alterSetting: RUNS,
+    resetOffsets: OTHER_EFFECTS,
+    undeleteTopic: RUNS,
+    cloneTopic: RUNS,
+    restoreTopic: RUNS,
+  }],
+  "a transaction opened": [(t) => [["openTransaction", t]], {
+    deleteTopic: RUNS,
+    deleteRecords: RUNS,
+    eraseRecords: RUNS,
+    resetOffsets: RUNS,
+    undeleteTopic: GROWN,
+    createSnapshot: RUNS,
+    restoreTopic: GROWN,
+  }],
+  "a transaction aborted": [(t) => [["openTransaction", t], ["abortTransaction", { transactionalId: t }]], {
+    deleteRecords: RUNS,
+    // Its record and its marker count in this estimate.
+    alterSetting: GROWN,
+    restoreTopic: RUNS,
+    abortTransaction: /nothing to abort/,
+  }],
 };
-
-/** Blocks, since a command's question does. */
-function meanwhile(site, calls) {
-  const script = `for (const [name, input] of ${JSON.stringify(calls)}) {
-    const request = { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(input) };
-    const { error } = await (await fetch("${site.url}/api/" + name, request)).json();
-    if (error) throw new Error(error);
-  }`;
-  const { success, stderr } = new Deno.Command(Deno.execPath(), { args: ["eval", "--no-config", script] }).outputSync();
-  assert.ok(success, new TextDecoder().decode(stderr));
-}
-
-async function seenByClients(site, name) {
-  const ask = async (operation, input) => (await site.call(operation, input)).body;
-  const records = await startCommand(site.bootstrap, `consume ${name} -f %p:%o:%k,`).output().catch(() => "");
-  const settings = await ask("settings", { kind: "topic", name });
-  return {
-    records: records.split(",").sort(),
-    partitions: (await ask("topic", { topic: name })).partitionCount,
-    retention: settings.find?.(({ name }) => name === "retention.ms").value,
-    offsets: (await ask("group", { group: name })).offsets?.map(({ offset }) => offset),
-    snapshots: (await ask("snapshots")).map(({ id }) => id),
-    lists: await Array.fromAsync(["deletedTopics", "users", "quotas", "acls"], (list) => ask(list)),
-  };
-}
 
 /** Passes everything on, but closes the connection in place of the first answer. */
 async function losingRelay(url) {
@@ -186,34 +131,18 @@ Deno.test("What a person has confirmed is what runs, and it runs once", async (t
       "super.users": "User:ANONYMOUS",
     },
   });
-  let count = 0;
-  /** Returns the name of a new topic with three records, of its group, and of its snapshot. */
-  const prepared = async () => {
-    const name = `t${++count}`;
-    await site.call(...creation(name));
-    await site.write(name, orders(0, 3).map((one) => ({ ...one, partition: 0 })));
-    await site.admin(`groups reset-offsets ${name} --topic ${name}:0 --to-offset 2 --execute`);
-    await site.call("createSnapshot", { name, topics: [name] });
-    return name;
-  };
-  const previewed = async (operation, name) => {
-    const { status, body } = await site.call(`${operation}/preview`, await ROWS[operation].input(name, site));
-    assert.equal(status, 200, body.error);
-    return { ...body.params, state: body.state };
-  };
-
   for (const [operation, { command, meets }] of Object.entries(ROWS)) {
     for (const situation of meets) {
       await t.step(`${operation}, ${situation} meanwhile`, async () => {
-        const name = await prepared();
+        const name = await prepared(site);
         const [{ topicId }] = JSON.parse(await site.admin(`topics describe ${name} --json`));
         const [calls, says] = SITUATIONS[situation](name, topicId);
-        const confirmation = await previewed(operation, name);
+        const confirmation = await previewed(site, operation, name);
         let before;
-        if (command === undefined) meanwhile(site, calls);
+        if (command === undefined) await meanwhile(site, calls);
         else {
           const line = `${command(name)} --bootstrap ${site.bootstrap} --timeout 60`;
-          const { code, err } = await run(line.split(" "), { confirm: () => !meanwhile(site, calls) });
+          const { code, err } = await run(line.split(" "), { confirm: () => !meanwhileSync(site, calls) });
           assert.match(err, says);
           assert.equal(code, 1);
           if (situation !== "deleted") assert.notDeepEqual((before = await seenByClients(site, name)).records, [""]);
@@ -225,8 +154,8 @@ Deno.test("What a person has confirmed is what runs, and it runs once", async (t
     }
 
     await t.step(`${operation}, sent again after a lost answer`, async () => {
-      const name = await prepared();
-      const confirmation = await previewed(operation, name);
+      const name = await prepared(site);
+      const confirmation = await previewed(site, operation, name);
       using relay = await losingRelay(site.url);
       await assert.rejects(relay.post(operation, confirmation));
       const after = await seenByClients(site, name);
@@ -241,8 +170,26 @@ Deno.test("What a person has confirmed is what runs, and it runs once", async (t
     });
   }
 
+  for (const [situation, [callsFor, fates]] of Object.entries(MIXED_SITUATIONS)) {
+    for (const [operation, fate] of Object.entries(fates)) {
+      await t.step(`${operation}, ${situation} meanwhile`, async () => {
+        const name = await prepared(site);
+        const confirmation = await previewed(site, operation, name);
+        await meanwhile(site, callsFor(name));
+        const before = await confirms(site, { operation, name, confirmation }, fate);
+
+        const { command } = ROWS[operation];
+        if (command === undefined) return;
+        const twin = await prepared(site);
+        const line = `${command(twin)} --bootstrap ${site.bootstrap} --timeout 60`;
+        const { code, err } = await run(line.split(" "), { confirm: () => !meanwhileSync(site, callsFor(twin)) });
+        assertFate(operation, fate, code === 0 ? "" : err, before, await seenByClients(site, twin));
+      });
+    }
+  }
+
   await t.step("a console that does not know a confirmation does not say that nothing was changed", async () => {
-    const confirmation = await previewed("resetOffsets", await prepared());
+    const confirmation = await previewed(site, "resetOffsets", await prepared(site));
     await site.call("resetOffsets", confirmation);
     const { body } = await site.call("resetOffsets", {
       ...confirmation,
@@ -252,8 +199,8 @@ Deno.test("What a person has confirmed is what runs, and it runs once", async (t
   });
 
   await t.step("Erase matches says what it covers, and keeps to that behind an open transaction", async () => {
-    const name = await prepared();
-    await openTransaction(site, name);
+    const name = await prepared(site);
+    await openTransaction(site.port, name);
     await site.write(
       name,
       orders(0, 6).map((one, at) => ({ ...one, partition: 1, timestamp: Date.now() + 1000 * at })),
