@@ -100,6 +100,8 @@ async function fewRights(tab: Tab, broker: Served) {
   await tab.go("Topics", "orders");
   await tab.sees("20 messages");
   assert.doesNotMatch((await tab.page.textContent("main"))!, /Produce|Delete/);
+  await tab.go("Groups");
+  await tab.sees("No groups");
   await tab.go("Topics");
   await tab.sees("orders", "tr");
   assert.equal(await tab.button("Create topic").count(), 0);
@@ -143,6 +145,13 @@ browserTest("The console of secured brokers requires a login, and enforces ACLs"
   await t.step("an administrator manages users and ACLs", () => administrator(tab, broker));
   await t.step("a user sees and does only what the ACLs allow", () => fewRights(tab, broker));
   await t.step("on a network it uses HTTPS, and ACLs see the browser's address", () => fromElsewhere(folder, other));
+  await t.step("after a change of the password, the page says why it asks for a login", async () => {
+    await Deno.writeTextFile(`${folder}/password`, "gouda");
+    await broker.admin(`users set-password alice --password-file ${folder}/password`);
+    await tab.sees(/Your session has ended.*when your password changes/);
+    await tab.submit({ User: "alice", Password: "gouda" });
+    await tab.sees("orders", "tr");
+  });
   await t.step("a deleted user is logged out, and changes are audited", async () => {
     const session = await sessionOf(broker, "admin");
     assert.equal((await broker.call("deleteUser", { user: "alice" }, session)).status, 200);
