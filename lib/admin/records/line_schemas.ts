@@ -168,7 +168,10 @@ export class RecordEncoder {
     if (!this.#targets[part].has(named.id)) {
       // Binary data may look like any number of IDs, and a user need not have access to the registry.
       if (this.#targets[part].size > MAX_REMEMBERED_IDS) return;
-      return this.#lookUp(named.id, part).catch(() => void this.#targets[part].set(named.id, undefined));
+      return this.#lookUp(named.id, part).catch((cause) => {
+        if (isOutage({ cause })) throw cause;
+        this.#targets[part].set(named.id, undefined);
+      });
     }
     const known = this.#targets[part].get(named.id);
     if (known && decodes(known, header ? Buffer.concat([named.rest, Buffer.from(content)]) : named.rest)) {

@@ -18,6 +18,7 @@ import type { RemoteReader } from "../../storage/remote/remote_reader.ts";
 import type { FolderSpace } from "../../volume/isolation/folder_space.ts";
 import type { Platform } from "../../volume/platform.ts";
 import type { VolumeFormat } from "../../volume/state/format_version.ts";
+import type { TopicTraffic } from "../metrics/topic_traffic.ts";
 import type { PartitionStorage } from "../partitions/create_storage.ts";
 import type { Cluster } from "../partitions/leadership/cluster_view.ts";
 import type { RecordEraser } from "../partitions/maintenance/record_eraser.ts";
@@ -54,6 +55,7 @@ export interface BackupServicesOptions {
   readonly topicStore: FolderTopicStore;
   readonly storage: PartitionStorage;
   readonly eraser: RecordEraser;
+  readonly traffic: TopicTraffic;
   readonly coordinators: JournalOwners;
   readonly stores: Stores;
   readonly remote: RemoteReader;
@@ -99,6 +101,7 @@ export function createBackupServices(platform: Platform, options: BackupServices
     session,
     topics,
     partitions,
+    traffic: options.traffic,
     coordinators,
     barrier,
     snapshotStore,

@@ -19,7 +19,7 @@ import type { ClusterFileSource } from "../../backup/snapshots/cluster_files.ts"
 import type { Stores } from "../../backup/store_work.ts";
 import { SAMPLE_BYTES, type VerifiedStore, verifiedStore } from "../../backup/verdict.ts";
 import { Mutex } from "../../base/async/mutex.ts";
-import { finishesWithin } from "../../base/clock.ts";
+import { finishesWithin, within } from "../../base/clock.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
 import { counted } from "../../base/counted.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
@@ -63,6 +63,8 @@ const URGENT_MS = 5000;
 const LAST_INCREMENT_MS = 2000;
 /** How long the restore of a topic waits for an incremental backup. */
 const CATCH_UP_MS = 10_000;
+/** How long the status waits for a repository that the cluster has left. */
+const FORMER_LISTING_MS = 1000;
 /** A longer time between two ticks is a pause or a jump of the clock, and ages the backups only by this much. */
 const MAX_TICK_MS = 5000;
 
@@ -488,7 +490,18 @@ export class Backups {
     const url = this.#url;
     const checks = assesses && url === this.#backupLeader.state!.url && this.#backupLeader.state!.backups.length > 0;
     const checked = checks ? checkedLines(await this.#check.outcome(), clock.monotonicMs(), sees) : undefined;
-    return this.#status.describe(url, sees, checked);
+    const status = this.#status.describe(url, sees, checked);
+    return assesses ? { ...status, formerUrls: await this.#withoutDeleted(status.formerUrls!) } : status;
+  }
+
+  /** A repository that does not answer may still have its records. */
+  async #withoutDeleted(urls: readonly string[]): Promise<string[]> {
+    const { clock, stores } = this.options;
+    const areEmpty = await Promise.all(urls.map((url) => {
+      const listing = Promise.all(["backups/", "data/"].map((folder) => stores.names(url, folder)));
+      return within(clock, FORMER_LISTING_MS, listing.then((names) => names.flat().length === 0, () => false), false);
+    }));
+    return urls.filter((_, at) => !areEmpty[at]);
   }
 
   metrics(): Iterable<Metric> {

@@ -87,6 +87,7 @@ export class TopicRestore {
     });
     const planned = await recovery.validate({ name, topic, configs, replaces });
     if (params.validateOnly && !replaces) return report(planned);
+    await using writes = replaces && !params.validateOnly ? await snapshots.watchWrites(name) : undefined;
 
     // After a crash, this folder is removed like an unfinished snapshot.
     const scratch = snapshotIdOf(clock.wallMs(), random.uuid());
@@ -115,6 +116,7 @@ export class TopicRestore {
       source: { topic, isClone: name !== topic.name, root: snapshots.store.folderOf(scratch) },
       configs,
       replaces,
+      writes,
       progress,
       offsets: name === topic.name ? offsets : [],
       folders: await folders.choose(topic.partitionCount),

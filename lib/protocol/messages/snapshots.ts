@@ -145,7 +145,7 @@ export const snapshotStepRequest = request(918, "SnapshotStep", {
   /** These two are for the step `heal`. */
   suspects: array(struct({ topic: string(), partition: int32(), offset: int64() })).default([]),
   acceptsLosses: bool().default(false),
-  /** For the step `cut`: a `CutWindow`, or 0 to hold until the step `release`. */
+  /** For the step `cut`: a `CutWindow`, or 0 to hold until the step `release`. For `pause`, `untilMs` is a duration. */
   fromMs: float64().default(0),
   untilMs: float64().default(0),
   /** For the step `save`: the keys of the partitions to leave out. */

@@ -9,6 +9,8 @@ import { WireBroker } from "../../support/brokers/wire_broker.ts";
 import { startCommand } from "../../support/clients/record_commands.ts";
 import { admin, adminText, tryAdmin } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
+import { run } from "../../support/processes/command_line.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 const DAY_MS = 86_400_000;
 const ASKS = /Nothing was changed: confirm at the prompt or use --yes/;
@@ -149,12 +151,17 @@ Deno.test("A restore is refused while a producer writes to the topic", async () 
   const site = await sites.start(sites.folder(), { "backup.interval.ms": 0 });
   await site.createTopic("t");
   await admin("snapshots create empty", site);
-  const client = new ClusterClient({ bootstrap: [{ host: "127.0.0.1", port: site.port }], timeoutMs: 60_000 });
-  using _ = { [Symbol.dispose]: () => client.close() };
-  const plan = await planCopy(client, { kind: "restore", topic: "t", newName: "t", from: { snapshot: "empty" } });
-  await write(site, "t", "a");
-  await assert.rejects(plan.run(), /a producer is writing to t/);
-  assert.equal(await textOf(site), "a");
+  await admin("backup run", site);
+  let acknowledged = "";
+  for (const source of ["--snapshot empty", "--from backup"]) {
+    let isRestoring = true;
+    const restoring = tryAdmin(`topics restore t ${source} --execute`, site).finally(() => isRestoring = false);
+    // A write that meets the pause before the swap gets a retriable error.
+    while (isRestoring) await write(site, "t", "a").then(() => acknowledged += "a", () => {});
+    assert.match((await restoring).err, /a producer is writing to t/);
+    await write(site, "t", "b");
+    assert.equal(await textOf(site), acknowledged += "b");
+  }
 });
 
 Deno.test("A restore says how many records it drops, and names only the backups that exist", async () => {
@@ -218,4 +225,20 @@ Deno.test("Health names a topic that a restore has deleted and not replaced, unt
   await until(isNamed, "the problem");
   await admin("topics undelete t", wire);
   assert.equal(await isNamed(), false);
+});
+
+Deno.test("Health names a repository that the cluster has left, until that is deleted", async () => {
+  using former = temporaryFolder();
+  using present = temporaryFolder();
+  await using wire = await WireBroker.start({ "backup.url": former.url });
+  await wire.createTopic("t");
+  await write(wire, "t", "a");
+  await admin("backup run", wire);
+  await wire.restart(async () => {
+    await using moved = await WireBroker.start({ "log.dir": wire.folder, "backup.url": present.url });
+    await admin("backup run", moved);
+    const [, url] = /this cluster has left .* kaas backup delete (\S+)/.exec((await tryAdmin("health", moved)).out)!;
+    assert.equal((await run(["backup", "delete", url, "--yes", "--accept-data-loss"])).code, 0);
+    assert.doesNotMatch((await tryAdmin("health", moved)).out, /this cluster has left/);
+  });
 });

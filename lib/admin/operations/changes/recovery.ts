@@ -2,7 +2,6 @@
 
 import { omissionLines } from "../../../backup/verdict.ts";
 import { ACCEPT_DATA_LOSS } from "../../../base/advice.ts";
-import { sleep, systemClock } from "../../../base/clock.ts";
 import { CommandFailure, UsageError } from "../../../base/command_errors.ts";
 import { counted } from "../../../base/counted.ts";
 import { ErrorCode } from "../../../base/errors.ts";
@@ -10,7 +9,7 @@ import { tableLines } from "../../../base/text_table.ts";
 import { activeGroupsText } from "../../../broker/backup/snapshots/active_groups.ts";
 import type { CloneReport } from "../../../broker/backup/snapshots/topic_recovery.ts";
 import type { TopicRestoreReport } from "../../../broker/backup/topic_restore.ts";
-import type { ClusterClient, TopicMetadata } from "../../../network/client/cluster_client.ts";
+import type { ClusterClient } from "../../../network/client/cluster_client.ts";
 import { restoreBackedUpTopic } from "../backup.ts";
 import { restoreLines, retentionLines } from "../restore_text.ts";
 import {
@@ -21,19 +20,15 @@ import {
   tryUndelete,
   undeleteTopic,
 } from "../snapshots.ts";
-import { probePartitions } from "../status.ts";
 import { identityFact, readTopicFacts, topicFacts } from "./basis.ts";
 import { atMostDropped, countDropped, droppedLine } from "./dropped_records.ts";
 import type { Plan, Progress } from "./plan.ts";
-import { type Span, spansOf } from "./record_counts.ts";
+import { spansOf } from "./record_counts.ts";
 import { endangeredRecords } from "./removed_records.ts";
 import { configsOf, type Settings } from "./settings.ts";
 
 const LIFTED_RETENTION =
   "A retention limit that would delete the restored records immediately is set to -1, unless you set it yourself.";
-
-/** For how long a topic with recent traffic must be quiet before a restore. */
-const WATCH_MS = 1000;
 
 interface Recovery {
   readonly topic: string;
@@ -189,7 +184,10 @@ export async function planCopy(client: ClusterClient, params: Copy): Promise<Pla
     subject: `topic ${topic}`,
     loss: !replaced || isDryRun ? null : {
       question: `Replace ${topic}?`,
-      effects: [`The present ${topic} is deleted, and its groups go back to the restored offsets.`],
+      effects: [
+        `The present ${topic} is deleted, and its groups go back to the restored offsets.`,
+        "The restore is refused if a producer writes to the topic while it runs.",
+      ],
       estimate: { lines: droppedLines(trial!.report), count: count?.count ?? 0 },
     },
     effects: [
@@ -205,22 +203,11 @@ export async function planCopy(client: ClusterClient, params: Copy): Promise<Pla
       ...trial && "snapshot" in trial.report ? [identityFact("the snapshot", trial.report.snapshot)] : [],
     ],
     async run(progress) {
-      if (spans && !isDryRun) await requireNoWrites(client, replaced!, spans);
       const done = isDryRun ? trial! : await attempt(false, progress);
       const warnings = [...done.warnings ?? [], ...endangered];
       return { result: done.report, lines: done.lines([...done.notes, ...droppedLines(done.report)]), warnings };
     },
   };
-}
-
-/** What a producer writes during a restore is acknowledged, and goes with the former topic. */
-async function requireNoWrites(client: ClusterClient, topic: TopicMetadata, before: readonly Span[]): Promise<void> {
-  const isBusy = (await probePartitions(client, before, true)).some(({ bytesInPerSecond }) => bytesInPerSecond);
-  if (isBusy) await sleep(systemClock, WATCH_MS);
-  const written = (await spansOf(client, topic))?.reduce((sum, { end }, at) => sum + end - (before[at]?.end ?? 0), 0);
-  if (written) {
-    throw new CommandFailure(`a producer is writing to ${topic.name}, and would lose its records: stop it first`);
-  }
 }
 
 function earlierTopicLines({ topic }: Copy, { earlierTopicMs }: TopicRestoreReport): string[] {

@@ -10,7 +10,8 @@
  * could have left the cluster. For that, a broker holds its `CommitBarrier` during a window, which is planned with the
  * step `clock`. Without a window, the broker holds the barrier until the step `release`.
  *
- * Between two snapshots of a backup, `heal` has the leaders heal the damage that the upload has found.
+ * Between two snapshots of a backup, `heal` has the leaders heal the damage that the upload has found. `pause`
+ * keeps producers from a topic that a restore is about to replace.
  */
 
 import {
@@ -35,13 +36,14 @@ import type { JournalCut } from "../../../storage/journal/journal.ts";
 import { folderOf } from "../../../volume/disk/atomic_replace.ts";
 import { DiskError, isGone } from "../../../volume/disk/disk.ts";
 import type { Platform } from "../../../volume/platform.ts";
+import type { TopicTraffic } from "../../metrics/topic_traffic.ts";
 import type { RecordEraser } from "../../partitions/maintenance/record_eraser.ts";
 import type { Partition } from "../../partitions/partition.ts";
 import { type Partitions } from "../../partitions/partitions.ts";
 import { cutInWindow, type JournalOwners, ownedJournals } from "./cluster_cut.ts";
 import { refusalOfFailure, unavailable } from "./failures.ts";
 
-export type Step = "clock" | "prepare" | "cut" | "release" | "save" | "discard" | "heal";
+export type Step = "clock" | "prepare" | "cut" | "release" | "save" | "discard" | "heal" | "pause";
 export type StepRequest = ValueOf<typeof snapshotStepRequest>;
 export type StepReply = ValueOf<typeof snapshotStepResponse>;
 
@@ -79,6 +81,7 @@ export interface SnapshotParticipantOptions extends Platform {
   readonly session: Session;
   readonly topics: Topics;
   readonly partitions: Partitions;
+  readonly traffic: TopicTraffic;
   readonly coordinators: JournalOwners;
   readonly barrier: CommitBarrier;
   readonly snapshotStore: SnapshotStore;
@@ -104,6 +107,7 @@ export class SnapshotParticipant {
   async #run(request: StepRequest): Promise<Partial<StepReply> | void> {
     const { id, step } = request;
     if (step === "clock") return { monotonicMs: this.options.clock.monotonicMs() };
+    if (step === "pause") return { bytes: await this.#pause(request) };
     switch (isSnapshotId(id) && step as Step) {
       case "prepare":
         await this.options.eraser.catchUp();
@@ -122,6 +126,15 @@ export class SnapshotParticipant {
       default:
         throw new KafkaError(ErrorCode.INVALID_REQUEST, "unknown step or malformed id");
     }
+  }
+
+  /** Returns the bytes that this broker has appended to the topic so far. */
+  async #pause({ topics, untilMs }: StepRequest): Promise<number> {
+    // A slow broker would otherwise resume with the topic that has been replaced.
+    if (untilMs === 0) await this.options.topics.reload(topics![0]);
+    const traffic = this.options.traffic.of(topics![0]);
+    traffic.pausedUntilMs = untilMs && this.options.clock.monotonicMs() + untilMs;
+    return traffic.bytesIn;
   }
 
   async #heal({ suspects, acceptsLosses }: StepRequest): Promise<void> {

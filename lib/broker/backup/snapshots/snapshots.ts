@@ -61,6 +61,12 @@ export interface IncrementOrder {
   betweenIncrements<T extends ClusterMetadata>(cut: () => Promise<T>): Promise<T & { chain: ChainPlace }>;
 }
 
+/** Keeps brokers from acknowledging records that a restore would drop. Disposing of it lets producers write again. */
+export interface WriteWatch extends AsyncDisposable {
+  /** Has all brokers refuse the topic's producers. @throws {KafkaError} if one has written since the watch began */
+  pauseIfUnwritten(durationMs: number): Promise<void>;
+}
+
 type AnyParams = SnapshotParams & Partial<SnapshotBasis> & { readonly increments?: IncrementOrder };
 
 const PLAIN_STEP = {
@@ -131,6 +137,28 @@ export class Snapshots {
     return this.#taking.run(async () => {
       await Promise.allSettled(this.#cut.participantIds().map((nodeId) => this.#ask(nodeId, request)));
     });
+  }
+
+  /** Begins to watch a topic that a restore is going to replace. @throws {KafkaError} */
+  async watchWrites(topic: string): Promise<WriteWatch> {
+    const pause = (untilMs: number) =>
+      retryDuringFailover(this.options, () =>
+        settleAll(
+          this.#cut.participantIds().map(async (nodeId) => {
+            const request = { ...PLAIN_STEP, id: "", step: "pause", topics: [topic], untilMs };
+            return [nodeId, (await this.#ask(nodeId, request)).bytes] as const;
+          }),
+        ));
+    const before = new Map(await pause(0));
+    return {
+      async pauseIfUnwritten(durationMs) {
+        if ((await pause(durationMs)).every(([nodeId, bytes]) => bytes <= (before.get(nodeId) ?? 0))) return;
+        const message = `a producer is writing to ${topic}, and would lose its records: stop it first`;
+        throw new KafkaError(ErrorCode.INVALID_REQUEST, message);
+      },
+      // A broker that does not answer ends its pause by itself.
+      [Symbol.asyncDispose]: async () => void await Promise.allSettled([pause(0)]),
+    };
   }
 
   /** Returns the listed snapshot with this id or name. @throws {KafkaError} @throws {DiskError} */

@@ -47,7 +47,7 @@ import type { Cluster } from "../../partitions/leadership/cluster_view.ts";
 import { type ActiveGroups, ActiveGroupsError } from "./active_groups.ts";
 import type { CoordinatorCalls } from "./coordinator_calls.ts";
 import type { Progress } from "./jobs.ts";
-import { Snapshots } from "./snapshots.ts";
+import type { Snapshots, WriteWatch } from "./snapshots.ts";
 import { keptBy, type KeptRecords, type TopicCopies } from "./topic_copies.ts";
 import type { PastTopic, TopicHistory } from "./topic_history.ts";
 
@@ -73,6 +73,7 @@ export interface Installation extends Pick<TopicContent, "folders"> {
   readonly offsets: readonly GroupOffset[];
   /** The topic that has the name now, and is to be deleted. */
   readonly replaces?: Topic | undefined;
+  readonly writes?: WriteWatch | undefined;
   readonly progress?: Progress;
   /** Returns whether the source, from which all has been read, still exists. */
   isIntact?(): Promise<boolean>;
@@ -125,13 +126,12 @@ interface CloneSources {
   readonly source: Snapshot;
   /** The topic that a restore replaces, and a snapshot of its present state. */
   readonly replaced: { readonly topic: Topic; readonly snapshot: Snapshot } | undefined;
+  readonly writes: WriteWatch | undefined;
 }
 
 /** Less than the time after which an unfinished topic is removed. */
 const INSTALL_MS = 45 * 60_000;
-/**
- * Transactions are blocked from a topic while it is replaced. If that fails halfway, the block ends after this time.
- */
+/** Producers are blocked from a topic while it is replaced. If that fails halfway, the block ends after this time. */
 const REPLACE_PAUSE_MS = 30_000;
 /** Applications are down during an import's cut-over, so it does not wait for the upload of all records. */
 const IMPORT_BACKUP_MS = 20_000;
@@ -273,9 +273,11 @@ export class TopicRecovery {
     if (!validateOnly) refuseIfActive(activeGroups);
     const chosen = await this.#snapshotFor(params);
     const kind = replaces && !validateOnly ? "restore" : "clone";
+    await using writes = replaces && !validateOnly ? await snapshots.watchWrites(name) : undefined;
     const present = !chosen || replaces ? await snapshots.take({ kind, topics: [name], progress }) : undefined;
     try {
-      const sources = { source: chosen ?? present!, replaced: replaces && { topic: replaces, snapshot: present! } };
+      const replaced = replaces && { topic: replaces, snapshot: present! };
+      const sources = { source: chosen ?? present!, replaced, writes };
       return { ...await this.#cloneFrom(sources, params, progress), snapshot: chosen?.id ?? null, activeGroups };
     } finally {
       if (present?.kind === "clone") await snapshotStore.remove(present.id).catch(ignoreDiskError);
@@ -290,7 +292,7 @@ export class TopicRecovery {
   }
 
   async #cloneFrom(
-    { source, replaced }: CloneSources,
+    { source, replaced, writes }: CloneSources,
     params: CloneOrder,
     progress?: Progress,
   ): Promise<Omit<CloneReport, "snapshot" | "activeGroups">> {
@@ -320,6 +322,7 @@ export class TopicRecovery {
       configs: params.configs,
       offsets,
       replaces: replaced?.topic,
+      writes,
       progress,
       folders: partitions.map(({ folder }) => folder),
       async write(index, target, ending) {
@@ -429,6 +432,7 @@ export class TopicRecovery {
         if (await isIntact?.() === false) throw new KafkaError(ErrorCode.RESOURCE_NOT_FOUND, "the source was removed");
         if (replaces) refuseIfActive(await coordinatorCalls.activeGroupsOf(replaces));
         else await coordinatorCalls.restoreOffsets({ name, topicId }, offsets, shareGroups);
+        await installation.writes?.pauseIfUnwritten(REPLACE_PAUSE_MS);
         await coordinatorCalls.abortTransactionsIn(name, { pauseMs: replaces ? REPLACE_PAUSE_MS : 0 });
         if (source) backups?.noteCopy(topicId, source.topic.topicId);
         await installation.beforeCommit?.(topicId);
