@@ -43,6 +43,8 @@ const PREALLOCATED_ELEMENTS = 4096;
 export const MAX_REQUEST_ELEMENTS = 1 << 18;
 /** The error for more elements says this. */
 export const TOO_MANY_ELEMENTS = "too many elements";
+/** The lowest `max.request.elements`. Smaller requests are spared working out their limit. */
+const MIN_ELEMENT_LIMIT = 4096;
 /**
  * V8 hashes a string of more than 16,383 characters by its length alone, so a set of them takes quadratic time. A string
  * longer than this counts as {@link LONG_STRING_ELEMENTS} elements, and so does each item listed under it.
@@ -147,7 +149,7 @@ class DecoderWriter {
       `"use strict";`,
       `return (bytes, view, cursor) => {`,
       `const end = view.byteLength; let p = cursor.position, elements = 0;`,
-      `const maxElements = cursor.maxElements ?? ${MAX_REQUEST_ELEMENTS};`,
+      `let allowed = ${MIN_ELEMENT_LIMIT};`,
       ...this.#lines,
       `cursor.position = p; cursor.elements = elements;`,
       `return ${value};`,
@@ -289,8 +291,9 @@ class DecoderWriter {
   /** Emits code that counts `amount` towards the element limit, if that applies. */
   #count(amount: string, where: string): void {
     if (!this.#bounded) return;
-    this.#emit(`if ((elements += ${amount}) > maxElements)`);
-    this.#emit(`  fail(p, ${where}, "${TOO_MANY_ELEMENTS}: " + elements + ", allowed " + maxElements);`);
+    const limit = `cursor.maxElements?.() ?? ${MAX_REQUEST_ELEMENTS}`;
+    this.#emit(`if ((elements += ${amount}) > allowed && elements > (allowed = ${limit}))`);
+    this.#emit(`  fail(p, ${where}, "${TOO_MANY_ELEMENTS}: " + elements + ", allowed " + allowed);`);
   }
 
   #lengthPrefixed(kind: ScalarKind, variable: string, path: string, nullable: boolean): void {

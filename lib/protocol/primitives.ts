@@ -21,8 +21,8 @@ const hex = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(
 /** A read position, advanced by variable-length reads. */
 export interface Cursor {
   position: number;
-  /** Lowers the limit of elements. */
-  readonly maxElements?: number | undefined;
+  /** Returns another limit of elements. Called only for a large message. */
+  readonly maxElements?: () => number | undefined;
   /** Set by a decoder: what the message counts towards the limit of elements. */
   elements?: number;
 }

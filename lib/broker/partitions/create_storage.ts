@@ -25,6 +25,7 @@ import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import type { Platform } from "../../volume/platform.ts";
 import type { VolumeFormat } from "../../volume/state/format_version.ts";
 import type { BatchThread } from "./batch_thread.ts";
+import { AwaitedRetries } from "./clients/awaited_retries.ts";
 import type { Partition, PartitionsOptions } from "./partition.ts";
 import { PartitionChanges } from "./partition_changes.ts";
 import { PartitionMoves } from "./partition_moves.ts";
@@ -54,6 +55,7 @@ export interface PartitionStorage {
   readonly checkpoints: CheckpointScheduler;
   readonly wals: WriteAheadLogs;
   readonly moves: PartitionMoves;
+  readonly awaitedRetries: AwaitedRetries;
   /** The partitions that wait to be healed. */
   readonly suspects: Set<Partition>;
   readonly erasures: ErasureList;
@@ -81,6 +83,7 @@ export async function createStorage(platform: Platform, options: CreateStorageOp
   });
   const checkpoints = new CheckpointScheduler(clock, SCAN_BUDGET_BYTES / config.workers);
   const moves = new PartitionMoves(clock);
+  const awaitedRetries = new AwaitedRetries(clock);
   const suspects = new Set<Partition>();
   const erasures = new ErasureList(disk, dataFolder, async () => [...topics.all(), ...await topicStore.deleted.list()]);
   await erasures.names();
@@ -98,6 +101,7 @@ export async function createStorage(platform: Platform, options: CreateStorageOp
     erasing,
     format,
     moves,
+    awaitedRetries,
     disk,
     clock,
     logger,
@@ -112,7 +116,7 @@ export async function createStorage(platform: Platform, options: CreateStorageOp
     barrier,
     onStalled: (partition) => stalls.stalled(partition, () => membership.isValid()),
   });
-  return { partitions, resources, checkpoints, wals, moves, suspects, erasures, erasing, changes };
+  return { partitions, resources, checkpoints, wals, moves, awaitedRetries, suspects, erasures, erasing, changes };
 }
 
 /** Returns a function that gives the current log settings of a topic, or the defaults if it is unknown. */

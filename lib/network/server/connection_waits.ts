@@ -3,31 +3,35 @@
  * went on, clients that reconnect and retry would fill the memory.
  */
 
-import { whenSettled } from "../../base/clock.ts";
+import { type Timer, whenSettled } from "../../base/clock.ts";
 
-/** The waits of one connection. Requests that wait for the same promise share one entry. */
+/** The waits of one connection. */
 export class ConnectionWaits {
-  #pending = new Map<Promise<unknown>, { readonly promise: Promise<unknown>; end(): void }>();
+  /** Ends each wait. */
+  #pending = new Set<() => void>();
   #isClosed = false;
 
   /** Settles like `work`, or resolves to null when the connection is closed. The work is not stopped. */
   until<T>(work: Promise<T>): Promise<T | null> {
+    return this.for<T>((settle) => whenSettled(work, () => settle(work)));
+  }
+
+  /** Like {@link until}, for work that calls back. `subscribe` may return a way to withdraw the callback. */
+  for<T>(subscribe: (settle: (outcome: T | Promise<T>) => void) => Timer | void): Promise<T | null> {
     if (this.#isClosed) return Promise.resolve(null);
-    const shared = this.#pending.get(work);
-    if (shared !== undefined) return shared.promise as Promise<T | null>;
-    const { promise, resolve, reject } = Promise.withResolvers<T | null>();
-    const watcher = whenSettled(work, () => {
-      this.#pending.delete(work);
-      // An old-generation map keeps deleted entries alive through minor collections, which slows them down.
-      if (this.#pending.size === 0) this.#pending = new Map();
-      work.then(resolve, reject);
+    return new Promise((resolve) => {
+      const end = () => {
+        subscription?.cancel();
+        resolve(null);
+      };
+      this.#pending.add(end);
+      const subscription = subscribe((outcome) => {
+        this.#pending.delete(end);
+        // An old-generation set keeps deleted entries alive through minor collections, which slows them down.
+        if (this.#pending.size === 0) this.#pending = new Set();
+        resolve(outcome);
+      });
     });
-    const end = () => {
-      watcher.cancel();
-      resolve(null);
-    };
-    this.#pending.set(work, { promise, end });
-    return promise;
   }
 
   /** The number of waits that have not ended. */
@@ -42,7 +46,7 @@ export class ConnectionWaits {
   /** Ends all present and future waits. */
   close(): void {
     this.#isClosed = true;
-    for (const { end } of this.#pending.values()) end();
+    for (const end of this.#pending) end();
     this.#pending.clear();
   }
 }

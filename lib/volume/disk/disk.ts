@@ -92,6 +92,8 @@ export interface FileHandle {
    * unwritten pages, and would report success the second time.
    */
   sync(): Promise<void>;
+  /** Offered by a handle that saves work by making both calls together. Callers use `write_through.ts`. */
+  writeAndSync?(position: number, bytes: Uint8Array): Promise<void>;
   /** Truncates or extends the file to `size` bytes. Not durable before `sync`. */
   truncate(size: number): Promise<void>;
   /** Returns the current size in bytes. */

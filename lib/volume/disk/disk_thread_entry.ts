@@ -9,7 +9,7 @@ import { type FileSystem, fileSystemOf } from "./file_system.ts";
 import { machineLocks } from "./machine.ts";
 import { openFile, realDisk } from "./real_disk.ts";
 import { asDiskError } from "./system_errors.ts";
-import { writeThrough, writeThroughInline } from "./write_through.ts";
+import { writeAndSync, writeThrough, writeThroughInline } from "./write_through.ts";
 
 const volume = { ...realDisk, ...machineLocks, probeDelegations, writeThrough: write };
 const files = new Map<number, FileHandle>();
@@ -52,6 +52,7 @@ async function execute(call: DiskCall): Promise<unknown> {
   const target = handle === undefined ? volume : files.get(handle);
   if (target === undefined) throw new DiskError("closed", method, "a file");
   if (method === "close") files.delete(handle!);
+  if (method === "writeAndSync") return await writeAndSync(target as FileHandle, ...args as [number, Uint8Array]);
   return await Reflect.apply(Reflect.get(target, method), target, args);
 }
 

@@ -6,6 +6,7 @@
 import { type Disk, DiskError, type FileHandle, type OpenMode } from "./disk.ts";
 import { SharedBuffers } from "./shared_buffers.ts";
 import { asDiskError } from "./system_errors.ts";
+import { writeAndSync } from "./write_through.ts";
 
 type FileMethod = Exclude<keyof FileHandle, "path">;
 
@@ -66,6 +67,7 @@ export class LentDisk {
     }
     const file = await this.#files.get(call.file);
     if (file === undefined) throw new DiskError("closed", call.method, call.path);
+    if (call.method === "writeAndSync") return await writeAndSync(file, ...call.args as [number, Uint8Array]);
     const value = await Reflect.apply(file[call.method], file, call.args);
     if (call.method === "close") this.#files.delete(call.file);
     return value;

@@ -4,15 +4,22 @@ import type { FileHandle } from "./disk.ts";
 
 const BUFFER_BYTES = 1 << 20;
 
+type Method = "read" | "write" | "writeAndSync";
 /** Reads or writes `buffer` at byte `position` of a file, on the other thread. A read resolves to its count of bytes. */
-type Transfer = (method: "read" | "write", position: number, buffer: Uint8Array) => Promise<unknown>;
+type Transfer = (method: Method, position: number, buffer: Uint8Array) => Promise<unknown>;
 
 /** Keeps as many buffers as there have been concurrent reads and writes. */
 export class SharedBuffers {
   readonly #free: Uint8Array[] = [];
 
   /** Returns the methods with which a file reads and writes through these buffers. */
-  methodsFor(transfer: Transfer): Pick<FileHandle, "read" | "write"> {
+  methodsFor(transfer: Transfer): Required<Pick<FileHandle, Method>> {
+    const writerOf = (lastMethod: Method) => async (position: number, bytes: Uint8Array) =>
+      void await this.#inPieces(bytes.length, async (at, buffer) => {
+        buffer.set(bytes.subarray(at, at + buffer.length));
+        await transfer(at + buffer.length < bytes.length ? "write" : lastMethod, position + at, buffer);
+        return buffer.length;
+      });
     return {
       read: (position, into) =>
         this.#inPieces(into.length, async (at, buffer) => {
@@ -20,12 +27,8 @@ export class SharedBuffers {
           into.set(buffer.subarray(0, count), at);
           return count;
         }),
-      write: async (position, bytes) =>
-        void await this.#inPieces(bytes.length, async (at, buffer) => {
-          buffer.set(bytes.subarray(at, at + buffer.length));
-          await transfer("write", position + at, buffer);
-          return buffer.length;
-        }),
+      write: writerOf("write"),
+      writeAndSync: writerOf("writeAndSync"),
     };
   }
 

@@ -1,19 +1,23 @@
 /**
- * One durable write to a file that is not kept open. Each of its steps costs a trip to another thread, unless the disk
- * hands them over together. A broker with thousands of busy partitions writes their segments back in this way.
+ * Durable writes. Each of their steps costs a trip to another thread, unless the disk hands them over together. Every commit
+ * of a write-ahead log is such a write, and so is a write-back in a broker with thousands of busy partitions.
  */
 
-import type { Disk, FileWrite } from "./disk.ts";
+import type { Disk, FileHandle, FileWrite } from "./disk.ts";
 import { asDiskError } from "./system_errors.ts";
 
-/** Makes the write, in one trip if the disk can. @throws {DiskError} */
+/** Writes to an open file and syncs it, in one trip if the handle can. A failure counts as one of the sync. @throws {DiskError} */
+export function writeAndSync(handle: FileHandle, position: number, bytes: Uint8Array): Promise<void> {
+  return handle.writeAndSync?.(position, bytes) ?? handle.write(position, bytes).then(() => handle.sync());
+}
+
+/** Writes to a file that is not kept open, in one trip if the disk can. @throws {DiskError} */
 export async function writeThrough(disk: Disk, write: FileWrite): Promise<void> {
   if (disk.writeThrough) return await disk.writeThrough(write);
   const handle = await disk.open(write.path, "write");
   try {
     await disk.refresh(write.requiredFolder);
-    await handle.write(write.position, write.bytes);
-    await handle.sync();
+    await writeAndSync(handle, write.position, write.bytes);
   } finally {
     await handle.close();
   }

@@ -9,6 +9,7 @@
 import { Mutex } from "../../base/async/mutex.ts";
 import { DiskError, type FileHandle, ignoreDiskError, type OpenMode } from "../disk/disk.ts";
 import type { DiskPool } from "../disk/disk_thread.ts";
+import { writeAndSync } from "../disk/write_through.ts";
 import type { Operation } from "./io_queue.ts";
 
 /** What a handle needs from the disk that opened it. */
@@ -52,6 +53,14 @@ export class GuardedHandle<Route extends { readonly scope: string }> implements 
   sync(): Promise<void> {
     return this.#use("sync", async (handle) => {
       await handle.sync();
+      this.#isUnsynced = false;
+    });
+  }
+
+  writeAndSync(position: number, bytes: Uint8Array): Promise<void> {
+    return this.#use("sync", async (handle) => {
+      this.#isUnsynced = true;
+      await writeAndSync(handle, position, bytes);
       this.#isUnsynced = false;
     });
   }

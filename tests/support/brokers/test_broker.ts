@@ -19,7 +19,6 @@ import { ClientTelemetry } from "../../../lib/broker/metrics/client_telemetry.ts
 import { ClientTraffic } from "../../../lib/broker/metrics/client_traffic.ts";
 import { LogProbe } from "../../../lib/broker/metrics/log_probe.ts";
 import { TopicTraffic } from "../../../lib/broker/metrics/topic_traffic.ts";
-import { AwaitedRetries } from "../../../lib/broker/partitions/clients/awaited_retries.ts";
 import { RefreshPrompts } from "../../../lib/broker/partitions/clients/refresh_prompts.ts";
 import { FetchSessionCache } from "../../../lib/broker/partitions/fetch/fetch_sessions.ts";
 import { FolderMoves } from "../../../lib/broker/partitions/folders/folder_moves.ts";
@@ -105,10 +104,11 @@ export class TestBroker {
       catchUp: () => Promise.resolve(),
     };
     const copies = new TopicCopies({ ...parts, topicStore });
+    const traffic = new TopicTraffic();
     const snapshots = new Snapshots({
       ...parts,
       clusterFiles,
-      participant: new SnapshotParticipant({ ...parts, coordinators, eraser }),
+      participant: new SnapshotParticipant({ ...parts, coordinators, eraser, traffic }),
     });
     const recovery = new TopicRecovery({
       ...parts,
@@ -169,7 +169,7 @@ export class TestBroker {
           answer: () => ({ throttleTimeMs: 0, errorCode: 0, isCaughtUp: true, shouldShutDown: false }),
         },
         handovers: { settled: () => null },
-        awaitedRetries: new AwaitedRetries(clock),
+        awaitedRetries: storage.awaitedRetries,
         prompts: new RefreshPrompts({ clock, config, heartbeats: { haveApplied: () => Promise.resolve(true) } }),
         batchThread,
         yielder: storage.yielder,
@@ -187,7 +187,7 @@ export class TestBroker {
           isPresent: (name, topicId) => topicStore.isPresent({ name, topicId }),
           onResumed() {},
         }),
-        traffic: new TopicTraffic(),
+        traffic,
         clients: new ClientTraffic(clock),
         telemetry: new ClientTelemetry({ clock, random, config, nodeId, receiver: null }),
         health: {} as Broker["health"],

@@ -26,6 +26,7 @@ import type { ProducerRow } from "../../../storage/side_files/producer_table.ts"
 const MEMORY_MS = 120_000;
 /** Maximum number of (partition, producer) entries. */
 const KEPT = 10_000;
+const ID_CLASSES = 1024;
 /** How often librdkafka must repeat a batch that leaves a gap. It backs off for about 100 ms each time. */
 const GAP_RETRIES = 3;
 
@@ -59,6 +60,8 @@ export function originOf(bytes: Uint8Array | null): BatchOrigin | null {
 export class AwaitedRetries {
   /** By partition and producer. */
   readonly #refused = new FairCache<RefusedBatch>(KEPT, "the bound on refused first batches");
+  /** By the low bits of the producer ID: when the last entry expires. Most batches then need no key and no lookup. */
+  readonly #lastUntilMs = new Float64Array(ID_CLASSES);
 
   constructor(private readonly clock: Pick<Clock, "monotonicMs">) {}
 
@@ -71,7 +74,12 @@ export class AwaitedRetries {
     // Keep the earliest batch, which may fail after its successors if it waited for a sync.
     const isKept = before !== undefined && before.untilMs > nowMs && before.producerEpoch >= batch.producerEpoch;
     if (isKept && !follows(before, batch)) return;
-    this.#refused.set(key, { ...batch, untilMs: nowMs + MEMORY_MS, gapRefusals: 0 });
+    this.#remember(key, batch, 0);
+  }
+
+  #remember(key: string, batch: BatchOrigin, gapRefusals: number): void {
+    const untilMs = this.#lastUntilMs[batch.producerId % ID_CLASSES] = this.clock.monotonicMs() + MEMORY_MS;
+    this.#refused.set(key, { ...batch, untilMs, gapRefusals });
   }
 
   /** Returns whether a valid batch must wait for the retry of an earlier one. */
@@ -82,17 +90,19 @@ export class AwaitedRetries {
     library?: ClientLibrary | null,
   ): boolean {
     const mayReorder = library?.name === "librdkafka";
-    const batch = mayReorder || this.#refused.size > 0 ? originOf(bytes) : null;
+    const lastUntilMs = this.#lastUntilMs[Math.abs(producerId(bytes)) % ID_CLASSES];
+    const mayBeAwaited = lastUntilMs > 0 && lastUntilMs > this.clock.monotonicMs();
+    const batch = mayReorder || mayBeAwaited ? originOf(bytes) : null;
     if (batch === null) return false;
     const leavesGap = mayLeaveGap(batch, log.producer(batch.producerId));
-    if (!leavesGap && this.#refused.size === 0) return false;
+    if (!leavesGap && !mayBeAwaited) return false;
     const key = keyOf(destination, batch.producerId);
     const first = this.#refused.get(key);
     const nowMs = this.clock.monotonicMs();
     if (leavesGap && first !== undefined && follows(batch, first) && nowMs < first.untilMs) return true;
     const gapRefusals = first?.baseSequence === batch.baseSequence ? first.gapRefusals : 0;
     if (leavesGap && mayReorder && batch.baseSequence > 0 && gapRefusals < GAP_RETRIES) {
-      this.#refused.set(key, { ...batch, untilMs: nowMs + MEMORY_MS, gapRefusals: gapRefusals + 1 });
+      this.#remember(key, batch, gapRefusals + 1);
       return true;
     }
     this.#refused.delete(key);

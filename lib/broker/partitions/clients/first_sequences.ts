@@ -13,6 +13,10 @@ const KEPT = 10_000;
 export class FirstSequences {
   readonly #lowest = new FairCache<BatchOrigin & { readonly startsAtZero: boolean }>(KEPT);
 
+  get isEmpty(): boolean {
+    return this.#lowest.size === 0;
+  }
+
   /**
    * Records a transactional batch before it is verified.
    * @param startsAtZero whether each transaction of the producer has a new epoch

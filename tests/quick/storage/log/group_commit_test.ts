@@ -5,6 +5,7 @@ import { GroupCommit } from "../../../../lib/storage/log/group_commit.ts";
 /** A log whose commits end when the test says so. */
 class Target {
   logEndOffset = 0;
+  highWatermark = 0;
   readonly rounds: { endOffset: number; end: (code: ErrorCode) => void }[] = [];
   readonly commit = () => new Promise<ErrorCode>((end) => void this.rounds.push({ endOffset: this.logEndOffset, end }));
 
@@ -13,10 +14,10 @@ class Target {
   }
 }
 
+/** Resolves to the outcome of the round that the append has asked for. */
 function appendTo(target: Target, commit: GroupCommit): Promise<ErrorCode> {
-  const ticket = target.append();
-  commit.request();
-  return commit.durable(ticket);
+  target.append();
+  return commit.coveringRound ?? commit.round();
 }
 
 async function settledOf(promises: Promise<ErrorCode>[]): Promise<(ErrorCode | "waits")[]> {
@@ -59,12 +60,12 @@ Deno.test("GroupCommit acknowledges no append with a round that began before it"
   assert.deepEqual(await settledOf([late]), [0]);
 });
 
-Deno.test("GroupCommit acknowledges already durable data without a sync", async () => {
+Deno.test("GroupCommit does not sync a log that is durable", async () => {
   const target = new Target();
-  target.logEndOffset = 5;
+  target.logEndOffset = target.highWatermark = 5;
   const commit = new GroupCommit(target, target.commit);
   commit.request();
-  assert.deepEqual(await settledOf([commit.durable(5), commit.durable(1)]), [0, 0]);
+  await settledOf([]);
   assert.equal(target.rounds.length, 0);
 });
 
@@ -94,7 +95,7 @@ Deno.test("GroupCommit fails pending waiters when it is stopped", async () => {
   assert.deepEqual(await settledOf(waiting), [gone, gone]);
   target.rounds[0].end(ErrorCode.NONE);
   await commit.idle();
-  assert.deepEqual(await settledOf([commit.durable(2)]), [gone]);
+  assert.deepEqual(await settledOf([commit.round()]), [gone]);
 });
 
 Deno.test("GroupCommit runs a forced round even if everything is durable", async () => {
