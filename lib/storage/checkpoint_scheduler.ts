@@ -71,6 +71,8 @@ export class CheckpointScheduler {
   count(log: ScheduledLog, deltaBytes: number): void {
     this.uncheckpointedBytes += deltaBytes;
     const bytes = log.uncheckpointedBytes;
+    const crosses = (limit: number) => bytes >= limit !== bytes - deltaBytes >= limit;
+    if (!crosses(MIN_BYTES) && !crosses(WORTHWHILE_BYTES)) return;
     if (bytes < MIN_BYTES) this.#candidates.delete(log);
     else if (!this.#candidates.has(log)) this.#candidates.set(log, { log, bytes: 0, changedMs: 0, notBeforeMs: 0 });
     if (bytes >= WORTHWHILE_BYTES) this.#large.add(log);

@@ -42,7 +42,7 @@ import {
   type ReadOnlyDisk,
   type SyncHints,
 } from "./disk/disk.ts";
-import { writeThrough } from "./disk/write_through.ts";
+import { putFiles, writeThrough } from "./disk/write_through.ts";
 
 /** `.owner.<role>.<topic id>.<epoch>.<writer>-<n>` */
 const OWNER_NAME = /^\.owner\.([\w-]+)\.([^.]*)\.(\d+)\.\w+-\w+$/;
@@ -255,16 +255,18 @@ export class Fence implements AsyncDisposable {
 
   /**
    * Like {@link replace}, but durable only after {@link sync}.
-   * @param followsNames whether to sync the folder before the renames, so that a crash cannot keep these files and lose
+   * @param followsNames whether to sync the folder first, so that a crash cannot keep these files and lose
    *   the name of a file that was created earlier
    */
-  put(files: readonly Replacement[], { followsNames = false } = {}): Promise<void> {
-    return this.write(files.map(({ path }) => path), async (temporary, at) => {
-      await settleAll([
-        writeSynced(this.#disk, temporary, files[at]),
-        ...followsNames && at === 0 ? [this.sync()] : [],
-      ]);
-    });
+  async put(replacements: readonly Replacement[], { followsNames = false } = {}): Promise<void> {
+    if (followsNames) await this.sync();
+    const files = replacements.map((file) => ({ ...file, temporary: this.temporaryFor(file.path) }));
+    try {
+      await this.#own.explaining(putFiles(this.#disk, { files, requiredFolder: this.#own.path }));
+    } catch (error) {
+      for (const { temporary } of files) await this.discard(temporary);
+      throw error;
+    }
   }
 
   /** Replaces `path` by a part of `source`. Durable after {@link sync}. */

@@ -12,6 +12,11 @@ import { Openings, TakeoverQueue } from "./takeover_queue.ts";
 const BURST_OPENS = 8;
 const BURST_GAP_MS = 1000;
 const RELINQUISHED_AT_ONCE = 64;
+/**
+ * A stopping broker closes its logs at an even pace within these times. A log whose turn comes late only syncs its records
+ * into its segment, which takes a third of the work. Its next leader scans its end, as after a crash.
+ */
+const CLOSING = { slackMs: 4000, pacedMs: 14_000 };
 const DOUBTFUL_AT_ONCE = 4;
 
 /** All partitions that this broker leads, by topic and index. */
@@ -158,13 +163,23 @@ export class Partitions {
   /** Relinquishes all partitions and returns the failures. */
   async relinquishAll(): Promise<{ readonly partition: Partition; readonly error: unknown }[]> {
     const failures: { partition: Partition; error: unknown }[] = [];
-    await mapLimited([...this.all()], RELINQUISHED_AT_ONCE, async (partition) => {
+    const { clock, logger } = this.options;
+    const all = [...this.all()];
+    const beganMs = clock.monotonicMs();
+    let hurriedCount = 0;
+    await mapLimited([...all.entries()], RELINQUISHED_AT_ONCE, async ([at, partition]) => {
+      const log = partition.servingLog;
+      const isLate = log !== null &&
+        clock.monotonicMs() - beganMs > CLOSING.slackMs + CLOSING.pacedMs * at / all.length;
+      if (isLate) hurriedCount++;
       try {
-        if (!await partition.unlessHung(partition.relinquish())) throw new DiskError("hung", "close", partition.folder);
+        const closing = isLate ? log.leaveWal().then(() => partition.abandon()) : partition.relinquish();
+        if (!await partition.unlessHung(closing)) throw new DiskError("hung", "close", partition.folder);
       } catch (error) {
         failures.push({ partition, error });
       }
     });
+    if (hurriedCount > 0) logger.info("closed without a final checkpoint, to save time", { partitions: hurriedCount });
     this.#topics.clear();
     return failures;
   }

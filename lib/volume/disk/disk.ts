@@ -112,6 +112,17 @@ export interface FileWrite {
   readonly bytes: Uint8Array;
 }
 
+/** Creates and syncs each `temporary`, refreshes `requiredFolder`, and only then renames them to their `path`, in order. */
+export interface FilesPut {
+  readonly files: readonly {
+    readonly temporary: string;
+    readonly path: string;
+    readonly bytes: Uint8Array;
+    readonly isPrivate?: boolean | undefined;
+  }[];
+  readonly requiredFolder: string;
+}
+
 /** A file system. All operations are asynchronous; `disk_thread.ts` keeps network volumes off the event loop. */
 export interface Disk {
   /**
@@ -156,8 +167,9 @@ export interface Disk {
   syncFolder(path: string, hints?: SyncHints): Promise<void>;
   /** Returns the size of the volume at `path`. */
   space(path: string): Promise<VolumeSpace>;
-  /** Offered by a disk that can make all steps of the write in one trip. Callers use `write_through.ts`. */
+  /** These two are offered by a disk that can make all their steps in one trip. Callers use `write_through.ts`. */
   writeThrough?(write: FileWrite): Promise<void>;
+  putFiles?(put: FilesPut): Promise<void>;
 }
 
 export interface VolumeSpace {

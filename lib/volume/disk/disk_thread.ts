@@ -27,7 +27,7 @@ import { type MachineLocks, requireDescriptors } from "./machine.ts";
 import { realDisk } from "./real_disk.ts";
 import { SharedBuffers } from "./shared_buffers.ts";
 import { asDiskError } from "./system_errors.ts";
-import { writeThrough } from "./write_through.ts";
+import { putFiles, writeThrough } from "./write_through.ts";
 
 /** A thread is blocked if it begins none of its waiting calls between two checks. */
 const CHECK_INTERVAL_MS = 500;
@@ -242,14 +242,14 @@ export function threadDisk(thread: DiskThread, logThread = thread): DiskPool {
   };
 }
 
-/** Returns a local disk that leaves {@link Disk.writeThrough} to `thread`, unless that is blocked or cannot start. */
+/** Returns a local disk that leaves the writes of several steps to `thread`, unless that is blocked or cannot start. */
 export function withWriterThread(disk: Disk, thread: DiskThread): DiskPool {
+  const isUsable = async () => !thread.isBlocked && await thread.start().then(() => true, () => false);
   return {
     ...disk,
-    async writeThrough(write) {
-      const isUsable = !thread.isBlocked && await thread.start().then(() => true, () => false);
-      await (isUsable ? thread.writeThrough(write) : writeThrough(disk, write));
-    },
+    writeThrough: async (write) => await (await isUsable() ? thread.writeThrough(write) : writeThrough(disk, write)),
+    putFiles: async (put) =>
+      await (await isUsable() ? thread.call<void>("putFiles", put.files[0].path, [put]) : putFiles(disk, put)),
   };
 }
 

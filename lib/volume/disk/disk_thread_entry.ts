@@ -3,15 +3,30 @@
 import { deliver } from "../../base/async/mailbox.ts";
 import { serveCalls } from "../../base/async/thread.ts";
 import { probeDelegations } from "./delegation_probe.ts";
-import { DiskError, type FileHandle, type FileWrite, type OpenHints, type OpenMode } from "./disk.ts";
+import {
+  type Disk,
+  DiskError,
+  type FileHandle,
+  type FilesPut,
+  type FileWrite,
+  type OpenHints,
+  type OpenMode,
+} from "./disk.ts";
 import type { DiskCall, DiskFailure } from "./disk_thread.ts";
 import { type FileSystem, fileSystemOf } from "./file_system.ts";
+import { inlineDisk } from "./inline_disk.ts";
 import { machineLocks } from "./machine.ts";
 import { openFile, realDisk } from "./real_disk.ts";
 import { asDiskError } from "./system_errors.ts";
-import { writeAndSync, writeThrough, writeThroughInline } from "./write_through.ts";
+import { putFiles, writeAndSync, writeThrough } from "./write_through.ts";
 
-const volume = { ...realDisk, ...machineLocks, probeDelegations, writeThrough: write };
+const volume = {
+  ...realDisk,
+  ...machineLocks,
+  probeDelegations,
+  writeThrough: async (write: FileWrite) => await writeThrough(await diskForSteps(write.path), write),
+  putFiles: async (put: FilesPut) => await putFiles(await diskForSteps(put.requiredFolder), put),
+};
 const files = new Map<number, FileHandle>();
 /** Determined at the first open. That is enough, because a thread serves only one data folder. */
 let fileSystem: FileSystem | undefined;
@@ -56,10 +71,10 @@ async function execute(call: DiskCall): Promise<unknown> {
   return await Reflect.apply(Reflect.get(target, method), target, args);
 }
 
-async function write(fileWrite: FileWrite): Promise<void> {
-  fileSystem ??= await fileSystemOf(fileWrite.path);
-  const disk = { ...realDisk, open: (path: string) => openFile(path, "write", {}, fileSystem === "nfs") };
-  await (fileSystem === "local" ? writeThroughInline(fileWrite) : writeThrough(disk, fileWrite));
+async function diskForSteps(path: string): Promise<Disk> {
+  fileSystem ??= await fileSystemOf(path);
+  if (fileSystem === "local") return inlineDisk;
+  return { ...realDisk, open: (path, mode) => openFile(path, mode, {}, fileSystem === "nfs") };
 }
 
 async function open(

@@ -1,10 +1,12 @@
 /**
  * Durable writes. Each of their steps costs a trip to another thread, unless the disk hands them over together. Every commit
- * of a write-ahead log is such a write, and so is a write-back in a broker with thousands of busy partitions.
+ * of a write-ahead log is such a write. A broker with thousands of busy partitions also writes them back, and closes them,
+ * in this way.
  */
 
-import type { Disk, FileHandle, FileWrite } from "./disk.ts";
-import { asDiskError } from "./system_errors.ts";
+import { settleAll } from "../../base/async/settle_all.ts";
+import { writeSynced } from "./atomic_replace.ts";
+import type { Disk, FileHandle, FilesPut, FileWrite } from "./disk.ts";
 
 /** Writes to an open file and syncs it, in one trip if the handle can. A failure counts as one of the sync. @throws {DiskError} */
 export function writeAndSync(handle: FileHandle, position: number, bytes: Uint8Array): Promise<void> {
@@ -23,18 +25,14 @@ export async function writeThrough(disk: Disk, write: FileWrite): Promise<void> 
   }
 }
 
-/** The same for a disk thread and a local file system. Only the sync waits for the device, so only that leaves the thread. */
-export async function writeThroughInline({ path, position, bytes, requiredFolder }: FileWrite): Promise<void> {
-  let operation = "open";
-  try {
-    using file = Deno.openSync(path, { write: true });
-    Deno.statSync(requiredFolder);
-    operation = "write";
-    file.seekSync(position, Deno.SeekMode.Start);
-    for (let done = 0; done < bytes.length;) done += file.writeSync(bytes.subarray(done));
-    operation = "sync";
-    await file.syncData();
-  } catch (error) {
-    throw asDiskError(operation, path, error);
-  }
+/** Puts the files in place, in one trip if the disk can. A failure may leave temporary files. @throws {DiskError} */
+export function putFiles(disk: Disk, put: FilesPut): Promise<void> {
+  return disk.putFiles?.(put) ?? putStepByStep(disk, put);
+}
+
+/** Like {@link putFiles}, with a call to the disk for each step. */
+export async function putStepByStep(disk: Disk, { files, requiredFolder }: FilesPut): Promise<void> {
+  await settleAll(files.map((file) => writeSynced(disk, file.temporary, file)));
+  await disk.refresh(requiredFolder);
+  for (const { temporary, path } of files) await disk.rename(temporary, path);
 }

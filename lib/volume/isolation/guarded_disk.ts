@@ -18,6 +18,7 @@ import {
   DiskError,
   type Entry,
   type FileHandle,
+  type FilesPut,
   type FileStat,
   type FileWrite,
   type OpenHints,
@@ -26,7 +27,7 @@ import {
 } from "../disk/disk.ts";
 import type { DiskPool } from "../disk/disk_thread.ts";
 import { makeFolderBelow } from "../disk/make_folder_below.ts";
-import { writeThrough } from "../disk/write_through.ts";
+import { putFiles, putStepByStep, writeThrough } from "../disk/write_through.ts";
 import { CLUSTER_FOLDER, WAL_FOLDER } from "../layout.ts";
 import { Descriptors, SETTLE_MS } from "./descriptors.ts";
 import { FolderSpace } from "./folder_space.ts";
@@ -248,6 +249,14 @@ export class GuardedDisk implements Disk {
 
   writeThrough(write: FileWrite): Promise<void> {
     return this.#call("write through", write.path, "refuse", (pool) => writeThrough(pool, write), false);
+  }
+
+  /** A whole put needs a helper thread, whose memory pays off only when many files are written at once. */
+  putFiles(put: FilesPut): Promise<void> {
+    const { threads, space, isClusterState } = this.#routeOf(put.requiredFolder);
+    if (isClusterState || !threads.prefersWholePuts || put.files.length === 0) return putStepByStep(this, put);
+    put.files.forEach(() => space.created());
+    return this.#call("put", put.files[0].path, "refuse", (pool) => putFiles(pool, put), false);
   }
 
   #call<T>(name: string, path: string, ifHung: Operation<T>["ifHung"], run: Operation<T>["run"], mayRepeat = true) {

@@ -115,6 +115,11 @@ export class IoQueue {
     return this.#hung;
   }
 
+  /** Whether operations wait for a thread, and the main pool can take the steps of a put as one operation. */
+  get prefersWholePuts(): boolean {
+    return this.#ready.length > 0 && this.options.disk.putFiles !== undefined;
+  }
+
   /** Returns whether a scope is hung, or cannot get a thread because all are hung. */
   isHung(scope: string): boolean {
     if (this.#hung === 0) return false;
