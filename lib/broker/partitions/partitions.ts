@@ -160,7 +160,7 @@ export class Partitions {
     await Promise.all([...this.ofTopic(topic)].map((one) => one.unlessHung(this.drop(topic, one.index))));
   }
 
-  /** Relinquishes all partitions and returns the failures. */
+  /** Closes all partitions, and returns the failures. */
   async relinquishAll(): Promise<{ readonly partition: Partition; readonly error: unknown }[]> {
     const failures: { partition: Partition; error: unknown }[] = [];
     const { clock, logger } = this.options;

@@ -15,7 +15,9 @@ export interface VerifiedTimes {
 export class SegmentTimes implements VerifiedTimes {
   /** The timestamp of the first batch; also −1 if unknown. Decides only when to roll and to compact. */
   firstTimestamp = -1;
-  #known = { maxTimestamp: -1, hasUntimedBatches: false, hasWrongTimestamps: false };
+  #maxTimestamp = -1;
+  #hasUntimedBatches = false;
+  #hasWrongTimestamps = false;
   #evidence: "index" | "headers" | "records" = "index";
   #appendedMs = -1;
   #appendedMonotonicMs = Infinity;
@@ -25,13 +27,13 @@ export class SegmentTimes implements VerifiedTimes {
     return this.#evidence;
   }
   get maxTimestamp(): number {
-    return this.#known.maxTimestamp;
+    return this.#maxTimestamp;
   }
   get hasUntimedBatches(): boolean {
-    return this.#known.hasUntimedBatches;
+    return this.#hasUntimedBatches;
   }
   get hasWrongTimestamps(): boolean {
-    return this.#known.hasWrongTimestamps;
+    return this.#hasWrongTimestamps;
   }
   /** The wall-clock time of this leader's last append. */
   get appendedMs(): number {
@@ -46,15 +48,15 @@ export class SegmentTimes implements VerifiedTimes {
   /** Notes a validated batch that is appended at `position`. */
   appended(position: number, timestamp: number, nowMs: number, monotonicMs: number): void {
     if (position === 0) this.firstTimestamp = timestamp;
-    if (timestamp < 0) this.#known.hasUntimedBatches = true;
-    this.#known.maxTimestamp = Math.max(this.#known.maxTimestamp, timestamp);
+    if (timestamp < 0) this.#hasUntimedBatches = true;
+    this.#maxTimestamp = Math.max(this.#maxTimestamp, timestamp);
     this.#appendedMs = nowMs;
     this.#appendedMonotonicMs = monotonicMs;
   }
 
   /** Notes the largest timestamp of the time index. */
   indexed(maxTimestamp: number): void {
-    if (this.#evidence === "index") this.#known.maxTimestamp = maxTimestamp;
+    if (this.#evidence === "index") this.#maxTimestamp = maxTimestamp;
   }
 
   /** Notes that the batch headers agree with the time index. */
@@ -64,7 +66,9 @@ export class SegmentTimes implements VerifiedTimes {
 
   /** Notes what a reading of all records has shown. */
   verified({ maxTimestamp, hasUntimedBatches, hasWrongTimestamps }: VerifiedTimes): void {
-    this.#known = { maxTimestamp, hasUntimedBatches, hasWrongTimestamps };
+    this.#maxTimestamp = maxTimestamp;
+    this.#hasUntimedBatches = hasUntimedBatches;
+    this.#hasWrongTimestamps = hasWrongTimestamps;
     this.#evidence = "records";
   }
 }

@@ -280,6 +280,24 @@ Deno.test("A partition notifies its watchers when records become readable and wh
   });
 });
 
+Deno.test("relinquishAll syncs the records of a log whose turn comes late, but writes no side files", async () => {
+  await withPartitions(async (world) => {
+    const logs = await Array.fromAsync({ length: 70 }, (_, index) => opened(world.lead(index)));
+    for (let round = 0; round < 2; round++) await Promise.all(logs.map((log) => produce(log, batchOf(3))));
+    const hasPointer = (index) => Deno.readDirSync(`${world.folder}/${index}`).some(({ name }) => /\.wal/.test(name));
+    assert.ok(hasPointer(69));
+    const closing = world.partitions.relinquishAll();
+    world.clock.advance(20_000);
+    assert.deepEqual(await closing, []);
+    assert.deepEqual(world.disk.openPaths(world.folder), []);
+    assert.ok(!hasPointer(69));
+    const notedEnd = async (index) => (await readManifest(world.disk, `${world.folder}/${index}`)).value?.highWatermark;
+    assert.deepEqual([await notedEnd(0), await notedEnd(69)], [6, 0]);
+    const next = await opened(world.lead(69, 2));
+    assert.deepEqual([next.highWatermark, next.report.replayedBytes], [6, 0]);
+  });
+});
+
 Deno.test("relinquishAll writes the manifest of each open partition, even if one of them fails", async () => {
   await withPartitions(async (world) => {
     for (const index of [0, 1, 2]) await produce(await opened(world.lead(index)), batchOf(index + 1));
