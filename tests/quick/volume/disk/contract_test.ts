@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { silentLogger } from "../../../../lib/base/observability/logger.ts";
 import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
-import { DiskThread, threadDisk } from "../../../../lib/volume/disk/disk_thread.ts";
+import { DiskThread, threadDisk, withWriterThread } from "../../../../lib/volume/disk/disk_thread.ts";
 import { fillRandom } from "../../../../lib/volume/disk/machine.ts";
 import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
 import { GuardedDisk } from "../../../../lib/volume/isolation/guarded_disk.ts";
@@ -46,6 +46,24 @@ async function guardedThread(): Promise<DiskUnderTest> {
   };
 }
 
+/** The real disk as a broker uses it on a local volume. */
+async function withWriter(): Promise<DiskUnderTest> {
+  const under = await real();
+  const clock = new SimulatedClock();
+  const thread = new DiskThread(import.meta.resolve("../../../support/processes/thread.ts"), clock, { idleMs: 10_000 });
+  const registry = new HandleRegistry(under.disk);
+  const { writeThrough, putFiles } = withWriterThread(under.disk, thread);
+  return {
+    ...under,
+    disk: Object.assign(registry, { writeThrough, putFiles }),
+    openHandles: () => registry.openCount,
+    dispose() {
+      clock.advance(60_000);
+      return under.dispose();
+    },
+  };
+}
+
 function registered(make: () => Promise<DiskUnderTest>): () => Promise<DiskUnderTest> {
   return async () => {
     const under = await make();
@@ -58,6 +76,7 @@ const counted = needsLinux("counting the descriptors of the real disk") ? regist
 
 testDisk("Real disk", counted(real));
 testDisk("Guarded disk on a worker", counted(guardedThread));
+testDisk("Real disk with a writer thread", withWriter);
 testDisk("Simulated disk", simulated);
 testDisk("Registry over the real disk", registered(real));
 testDisk("Registry over the simulated disk", registered(simulated));
@@ -67,7 +86,8 @@ Deno.test("A disk thread moves more bytes than its shared buffer holds", async (
   const bytes = fillRandom(new Uint8Array(2_500_000));
   const into = new Uint8Array(4_000_000);
   const file = await openEmpty(disk, `${folder}/large.log`);
-  await file.write(7, bytes);
+  await file.write(7, bytes.toReversed());
+  await file.writeAndSync!(7, bytes);
   const count = await file.read(7, into);
   await file.close();
   await dispose();

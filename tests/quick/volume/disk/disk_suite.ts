@@ -6,7 +6,7 @@
 import assert from "node:assert/strict";
 import { replaceFile } from "../../../../lib/volume/disk/atomic_replace.ts";
 import { type Disk, DiskError, type DiskErrorKind, type FileHandle } from "../../../../lib/volume/disk/disk.ts";
-import { writeThrough } from "../../../../lib/volume/disk/write_through.ts";
+import { putFiles, writeThrough } from "../../../../lib/volume/disk/write_through.ts";
 import { readJson, replaceJson } from "../../../support/volumes/json_files.ts";
 
 /** A disk, and an empty folder on it that is the test's own. */
@@ -67,6 +67,26 @@ const cases: Readonly<Record<string, Case>> = {
     await refuses("not-found", () => writeThrough(disk, { ...fileWrite, path: `${folder}/b` }));
     await writeThrough(disk, fileWrite);
     assert.equal(text(await disk.readFile(fileWrite.path)), "heLLO!");
+    assert.equal(openHandles(), 0);
+  },
+
+  "a put replaces no file without its folder, and leaves nothing open": async ({ disk, folder, openHandles }) => {
+    const requiredFolder = `${folder}/owner`;
+    const put = (content: string) => {
+      const files = ["a", "b"].map((name) => ({
+        path: `${folder}/${name}`,
+        temporary: `${folder}/${name}.${content}`,
+        bytes: bytesOf(content + name),
+      }));
+      return putFiles(disk, { files, requiredFolder });
+    };
+    const contentOf = async (name: string) => text(await disk.readFile(`${folder}/${name}`));
+    await write(disk, `${folder}/a`, "old");
+    await refuses("not-found", () => put("deposed"));
+    assert.equal(await contentOf("a"), "old");
+    await disk.makeFolder(requiredFolder);
+    await put("new");
+    assert.deepEqual([await contentOf("a"), await contentOf("b")], ["newa", "newb"]);
     assert.equal(openHandles(), 0);
   },
 

@@ -50,3 +50,21 @@ for (const version of [12, 13]) {
     });
   });
 }
+
+Deno.test("After a log was closed with a batch that it had not acknowledged, later sequences wait for the retry", async () => {
+  await withSimulatedBroker(async (broker) => {
+    const partition = broker.broker.partitions.get("t", 0)!;
+    await partition.opened();
+    const log = partition.openLog!;
+    // The log's second batch waits for a pointer to the write-ahead log, so nothing of it is written yet.
+    log.append(buildBatch({ timestamp: broker.clock.wallMs(), records: [{ value: "v" }] }), broker.clock.wallMs());
+    await log.sync();
+    const sending = send(broker, 0);
+    while (log.logEndOffset === 1) await null;
+    broker.lead({ topic: "t", partition: 0 }, 2);
+    assert.equal(await sending, ErrorCode.NOT_LEADER_OR_FOLLOWER);
+    const codes = [];
+    for (const sequence of [1, 0, 1]) codes.push(await send(broker, sequence));
+    assert.deepEqual(codes, [ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.NONE, ErrorCode.NONE]);
+  });
+});
