@@ -1,7 +1,7 @@
 /** Finds out what a segment lacks, and whether its file can be trusted. Changes nothing. */
 
 import { basename } from "node:path";
-import { difference, intersection, type OffsetRange, offsetsText, rangeOf, union } from "../../base/offset_range.ts";
+import { difference, intersection, type OffsetRange, offsetsText, rangeOf } from "../../base/offset_range.ts";
 import { readAt } from "../../volume/disk/copy_file.ts";
 import { DiskError, type FileHandle, ignoreNotFound, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { WAL_FOLDER } from "../../volume/layout.ts";
@@ -10,17 +10,15 @@ import { stubFile } from "../remote/stub.ts";
 import type { BatchVisitor, ScanRange, ScanSource } from "../segment/batch_scan.ts";
 import { checkFile, type FileCheck } from "../segment/file_check.ts";
 import type { LogDamage } from "../segment/log_damage.ts";
-import { isBadSector, MAX_SEGMENT_OFFSETS, pastBadSectors, wholeSegment } from "../segment/record_check.ts";
+import { isBadSector, pastBadSectors, wholeSegment } from "../segment/record_check.ts";
 import type { Segment } from "../segment/segment.ts";
 import { scanToEnd } from "../segment/torn_tail.ts";
 import { patchedSize, patchedSource, type WalReplay } from "../wal/wal_replay.ts";
 import type { EarlierLoss, Loss } from "./loss_report.ts";
 import type { SegmentCopy } from "./salvage.ts";
+import { type SegmentOffsets, segmentOffsets, SKIPPED_OFFSETS } from "./segment_offsets.ts";
 import type { Leader } from "./set_aside.ts";
 import { decide, END_TABLE, SEGMENT_TABLE, type SegmentVerdict } from "./verdict.ts";
-
-/** A log whose former end is unknown goes on a whole segment's worth of offsets later, so that none is reused. */
-const SKIPPED_OFFSETS = MAX_SEGMENT_OFFSETS + 1;
 
 /** What is known about the end of a log, apart from the file of the last segment. */
 export interface LogTail {
@@ -64,18 +62,13 @@ export interface ExaminationOptions {
   readonly readsRemote: boolean;
 }
 
-export interface Finding extends Pick<FileCheck, "gaps" | "hasGivenUp" | "identity"> {
+export interface Finding
+  extends Pick<FileCheck, "hasGivenUp" | "identity">, Omit<SegmentOffsets, "lacking" | "doubted"> {
   readonly segment: Segment;
-  /** Where the segment ends once it is repaired. */
-  readonly endOffset: number;
   /** What is there of the segment, with the records of the write-ahead log. */
   readonly copy: SegmentCopy;
   /** Of that copy; undefined if it was not read. */
   readonly fingerprint: FileCheck["fingerprint"] | undefined;
-  /** Whether the copy has come back or is damaged, and no evidence says that its records are the former ones. */
-  readonly isUnconfirmed: boolean;
-  /** Whether the fingerprint would confirm the copy, if its gaps were filled. */
-  readonly isProvable: boolean;
   readonly isMissing: boolean;
   /** Set if the .log file is to be set aside, and has been ignored. */
   readonly mismatch: string | null;
@@ -162,29 +155,31 @@ async function judge(
     ? await checkFile(copy.file, copy.bytes, { ...copy, fingerprint: known, givenUp, mayBeCompacted })
     : { gaps: content.gaps, fingerprint: undefined, hasGivenUp: false, mismatch: null, identity: "passes" as const };
   const readError = errorSoFar() ?? tail?.replay.readError;
-  const doubted = earlier.flatMap(({ doubted }) => intersection(doubted, rangeOf(segment)));
 
   const isUnreadable = errorSoFar() !== undefined;
   const { isEndUnknown, wasClosed, lacksEnd, intactBytes } = tail
     ? judgeEnd(tail, before, { ...content, endOffset: copy.endOffset, isUnreadable })
     : { isEndUnknown: false, wasClosed: false, lacksEnd: false, intactBytes: undefined };
-  const syncedOffset = Math.max(copy.endOffset, tail?.syncedOffset ?? 0, tail?.replay.syncedOffset ?? 0);
-  const endOffset = syncedOffset + (isEndUnknown ? SKIPPED_OFFSETS : 0);
-  const gaps = union([...check.gaps, ...intersection([{ firstOffset: copy.endOffset, endOffset }], rangeOf(segment))]);
-
-  const deleted = { firstOffset: 0, endOffset: log.logStartOffset };
-  const settled = [...givenUp, deleted];
-  const proven = [{ firstOffset: 0, endOffset: known?.endOffset ?? 0 }, ...tail?.replay.offsets ?? []];
-  const returned = difference(intersection(doubted, { firstOffset: baseOffset, endOffset }), [...gaps, ...settled]);
-  const isProvable = difference(returned, proven).length === 0;
-  // The objects of a remote segment have checksums of their own.
-  const isUnconfirmed = !segment.isRemote && (!isProvable || check.identity === "unrecognized");
-  // A file that cannot be read blocks consumers even if it has no records left, and only a person has it replaced.
-  const offsets = difference(gaps, readError ? [deleted] : settled);
+  const { lacking, doubted, ...offsets } = segmentOffsets({
+    range: rangeOf(segment),
+    foundOffset: copy.endOffset,
+    foundGaps: check.gaps,
+    syncedOffset: Math.max(tail?.syncedOffset ?? 0, tail?.replay.syncedOffset ?? 0),
+    isEndUnknown,
+    logStartOffset: log.logStartOffset,
+    givenUp,
+    doubted: earlier.flatMap(({ doubted }) => doubted),
+    fingerprintOffset: known?.endOffset ?? 0,
+    replayed: tail?.replay.offsets ?? [],
+    isUnrecognized: check.identity === "unrecognized",
+    isRemote: segment.isRemote,
+    hasReadError: readError !== undefined,
+  });
+  const { isUnconfirmed, gaps } = offsets;
   const { isMissing = false } = content;
-  const finding = { ...check, segment, endOffset, copy, gaps, isUnconfirmed, isProvable, isMissing, readError };
+  const finding = { ...check, ...offsets, segment, copy, isMissing, readError };
   const [verdict] = decide(SEGMENT_TABLE, {
-    lacksOffsets: offsets.length > 0,
+    lacksOffsets: lacking.length > 0,
     isUnconfirmed,
     isUnreadable,
     isLast: tail !== undefined,
@@ -199,16 +194,12 @@ async function judge(
   const loss = {
     segment: basename(segment.logPath),
     problem,
-    offsets,
+    offsets: lacking,
     isEndUnknown,
     isUnconfirmed,
     wasClosed,
     mayPass: readError !== undefined,
-    doubted: readError
-      ? intersection(doubted, { firstOffset: baseOffset, endOffset })
-      : isUnconfirmed
-      ? union([...offsets, { firstOffset: baseOffset, endOffset: isProvable ? known!.endOffset : endOffset }])
-      : offsets,
+    doubted,
     found: `${isMissing ? "no file" : check.fingerprint} ${offsetsText(gaps)}`,
     intactBytes,
   };
