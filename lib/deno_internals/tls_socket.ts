@@ -16,13 +16,6 @@ interface Handle {
   useUserBuffer(buffer: Uint8Array): void;
   readStop(): void;
   readStart(): void;
-  onerror(...args: unknown[]): void;
-  /** Sends the encrypted output to a TCP handle, or keeps it for `drainEncOut`. */
-  attach(tcp: Handle): number;
-  attachJsStream?(): number;
-  drainEncOut(): Uint8Array;
-  readBuffer(encrypted: Uint8Array): void;
-  isSessionReused(): boolean;
   getPeerCertificateChain(): { readonly certificates: Uint8Array[] } | null | undefined;
 }
 
@@ -61,14 +54,13 @@ export interface ReadOptions {
   onData(bytes: Uint8Array): void;
   /** Rate-limits the handshake. All input waits for this, since any chunk may trigger the expensive cryptography. */
   turn(): Promise<void>;
-  readonly recorder: HandshakeRecorder | null;
 }
 
 /**
  * Does what the option `onread` would, which the runtime ignores for a wrapped socket. Without it, each read allocates and
  * fills two buffers. If the runtime's internals are not the known ones, does nothing, and the socket emits `data` as usual.
  */
-export function takeOverReads(socket: TLSSocket, tcp: TcpSocket, { onData, turn, recorder }: ReadOptions): void {
+export function takeOverReads(socket: TLSSocket, tcp: TcpSocket, { onData, turn }: ReadOptions): void {
   const outer = handleOf(tcp);
   const inner = handleOf(socket);
   const symbols = Object.getOwnPropertySymbols(socket);
@@ -76,7 +68,6 @@ export function takeOverReads(socket: TLSSocket, tcp: TcpSocket, { onData, turn,
   const { onread } = outer;
   const { receive } = inner;
   if (!buffer || !callback || !onread || !receive) return;
-  recorder?.begin();
   outer.useUserBuffer(ENCRYPTED);
   outer.onread = (data) => onread.call(outer, data ?? ENCRYPTED);
   const decrypt = (bytes: Uint8Array) => {
@@ -87,10 +78,7 @@ export function takeOverReads(socket: TLSSocket, tcp: TcpSocket, { onData, turn,
   const held: Uint8Array[] = [];
   const release = () => {
     if (!socket.destroyed) outer.readStart();
-    for (const bytes of held.splice(0)) {
-      decrypt(bytes);
-      recorder?.received(bytes);
-    }
+    for (const bytes of held.splice(0)) decrypt(bytes);
   };
   let isSecure = false;
   socket.once("secure", () => isSecure = true);
@@ -101,64 +89,4 @@ export function takeOverReads(socket: TLSSocket, tcp: TcpSocket, { onData, turn,
   };
   inner.useUserBuffer(DECRYPTED);
   Object.assign(socket, { [buffer]: DECRYPTED, [callback]: (count: number) => onData(DECRYPTED.subarray(0, count)) });
-}
-
-/**
- * Passes on the server's side of a handshake, and records both sides. Once the client has sent a certificate, the server's
- * last flight, which has the session ticket, is held back until {@link release}. Works only with {@link takeOverReads}.
- */
-export class HandshakeRecorder {
-  #isRecording = false;
-  readonly #inner: Handle;
-
-  constructor(
-    private readonly socket: TLSSocket,
-    private readonly tcp: TcpSocket,
-    private readonly record: (sender: "client" | "server", bytes: Uint8Array) => void,
-  ) {
-    this.#inner = handleOf(socket);
-  }
-
-  /** False if the runtime's internals are not the known ones, and after {@link release}. */
-  get isRecording(): boolean {
-    return this.#isRecording;
-  }
-
-  get isSessionReused(): boolean {
-    return this.#inner.isSessionReused();
-  }
-
-  begin(): void {
-    if (this.#inner.attachJsStream?.() !== 0) return;
-    this.#isRecording = true;
-    const { onerror } = this.#inner;
-    this.#inner.onerror = (...args) => {
-      // The alert tells the client what is wrong.
-      this.#send();
-      onerror.apply(this.#inner, args);
-    };
-  }
-
-  /** Called when the runtime has processed bytes of the handshake. */
-  received(bytes: Uint8Array): void {
-    if (this.#isRecording) this.record("client", bytes);
-    this.#send();
-  }
-
-  /** Ends the recording, and sends what was held back. */
-  release(): void {
-    if (!this.#isRecording) return;
-    this.#isRecording = false;
-    this.#inner.attach(handleOf(this.tcp));
-    this.#inner.readBuffer(new Uint8Array());
-  }
-
-  #send(): void {
-    if (!this.#isRecording || this.socket.destroyed) return;
-    // A failure right after the client's last message must not let the ticket out either.
-    if (this.#inner.getPeerCertificateChain() != null && !this.isSessionReused) return;
-    const bytes = this.#inner.drainEncOut();
-    this.record("server", bytes);
-    if (bytes.length > 0) this.tcp.write(bytes);
-  }
 }

@@ -19,7 +19,7 @@ import { errorText } from "../../base/observability/logger.ts";
 import { userPrincipal } from "../../base/principal.ts";
 import { decodeText } from "../../base/text_decoding.ts";
 import type { ListenerSecurity } from "../../config/listener_security.ts";
-import { MIN_RSA_BITS } from "../../network/key_proof.ts";
+import { MIN_RSA_BITS } from "../../network/tls_support.ts";
 import { LoginFailure, LoginUnavailable } from "../sasl/server.ts";
 import type { TlsEnvironment } from "../tls/listener_tls.ts";
 import type { LoginProof } from "./accounts.ts";

@@ -6,7 +6,7 @@
 import { Buffer } from "node:buffer";
 import { X509Certificate } from "node:crypto";
 import { decodePem } from "../../base/text_decoding.ts";
-import { isVersion3 } from "../../network/key_proof.ts";
+import { isVersion3 } from "../../network/tls_support.ts";
 import { meetsConstraints } from "./certificate_names.ts";
 import { type Asn1, contentOf, hasTag, integerOf, membersOf, oidOf, parseDer, pemBlocks, toDer, toPem } from "./der.ts";
 import { commonNameOf, distinguishedName } from "./principal_names.ts";

@@ -8,7 +8,7 @@ import { formatAddress, type HostAndPort, parseAddress } from "../../base/ip_add
 import { connectWithProof } from "../../network/client/broker_tls.ts";
 import type { Socket } from "../../network/server/connection.ts";
 import { UntrustedBroker } from "../../network/server/login.ts";
-import { hasFullTls, REISSUE_ADVICE } from "../../network/tls_support.ts";
+import { hasFullTls, REISSUE_ADVICE, requireCheckable } from "../../network/tls_support.ts";
 import { readInput } from "../../volume/disk/input_file.ts";
 import { hostNamesOf, isForHost } from "./certificate_names.ts";
 import { Certificate, verifiedPath } from "./certificates.ts";
@@ -46,10 +46,8 @@ export async function tlsConnector(
   const caCerts = trusted.map(({ pem }) => pem);
   const checksHost = settings["ssl.endpoint.identification.algorithm"] !== "";
   const hasVersion1 = identity?.certificate.isVersion3 === false;
-  if (!hasFullTls && hasVersion1) throw new Error(`a certificate of X.509 version 1 needs Deno 2.9; ${REISSUE_ADVICE}`);
+  if (identity) requireCheckable(identity.certificate.der);
   if (!hasFullTls && policy.isRestricted) throw new Error("ssl.cipher.suites and ssl.enabled.protocols need Deno 2.9");
-  // Brokers can check the key of a version 1 certificate only in TLS 1.2.
-  const versions = { ...policy.versions, ...hasVersion1 && { maxVersion: policy.versions.minVersion } };
   // Anybody can get a public certificate for some name, so without a check of the host only the trust store counts.
   const trustsPublic = checksHost || trusted.length === 0;
   let isRuntimeEnough = trustsPublic && !policy.isRestricted && !hasVersion1;
@@ -70,7 +68,7 @@ export async function tlsConnector(
     }
     const servername = parseAddress(host) === null ? host : undefined;
     const { socket, chain, suite } = await connectWithProof(
-      { host, port, servername, ...own, ...versions },
+      { host, port, servername, ...own, ...policy.versions },
       caCerts,
       signal,
     );
@@ -147,7 +145,7 @@ function explained(error: Error, address: HostAndPort): Error {
   if (error instanceof UntrustedBroker || /invalid peer certificate/.test(text)) {
     return fatal(
       "its certificate is not trusted; give its CA with --tls-ca. A certificate that is a CA itself, or of X.509 " +
-        `version 1, needs Deno 2.9, or else ${REISSUE_ADVICE}`,
+        `version 1, needs Deno 2.9.10, or else ${REISSUE_ADVICE}`,
     );
   }
   if (/X\.509/.test(text)) return fatal(error.message);

@@ -8,7 +8,7 @@ import { Mutex } from "../../base/async/mutex.ts";
 import type { Clock } from "../../base/clock.ts";
 import { errorText, type LogFields, type Logger } from "../../base/observability/logger.ts";
 import type { ListenerSecurity } from "../../config/listener_security.ts";
-import { hasFullTls, REISSUE_ADVICE } from "../../network/tls_support.ts";
+import { requireCheckable } from "../../network/tls_support.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
 import { LARGE_FILE_MIB } from "../../volume/disk/input_file.ts";
 import type { CertificateStore } from "./certificate_watch.ts";
@@ -78,7 +78,7 @@ export class ListenerTls {
     const tls = new ListenerTls(security, environment, validatesBrokers);
     const problems = await tls.reload();
     if (problems.length > 0) throw new Error(problems.join("; "));
-    const { policy: { unwanted, versions }, identity } = tls;
+    const { unwanted } = tls.policy;
     const warn = (message: string, fields: LogFields) =>
       environment.logger.warn(message, { listener: security.name, ...fields });
     if (unwanted.length > 0) {
@@ -87,11 +87,6 @@ export class ListenerTls {
           "the suites, or restrict the clients too. kaas's brokers and commands always prefer AES-256",
         { suites: unwanted.join() },
       );
-    }
-    if (!identity.certificate.isVersion3 && versions.minVersion === "TLSv1.3") {
-      warn("other brokers and kaas commands need TLS 1.2 to verify a certificate of X.509 version 1", {
-        advice: REISSUE_ADVICE,
-      });
     }
     return tls;
   }
@@ -174,9 +169,7 @@ export class ListenerTls {
         const policy = new TlsPolicy(security.get("ssl.enabled.protocols"), security.get("ssl.cipher.suites"), [
           identity.keyType,
         ]);
-        if (!identity.certificate.isVersion3 && !hasFullTls) {
-          throw new Error(`a certificate of X.509 version 1 needs Deno 2.9; ${REISSUE_ADVICE}`);
-        }
+        requireCheckable(identity.certificate.der);
         this.policy = policy;
         this.identity = identity;
         for (const listener of this.#renewalListeners) listener();

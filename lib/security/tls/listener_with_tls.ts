@@ -6,19 +6,16 @@
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Socket as TcpSocket } from "node:net";
 import { createSecureContext, type SecureContext, TLSSocket } from "node:tls";
-import { FairCache } from "../../base/client.ts";
 import { addressesToBind } from "../../base/listener_sockets.ts";
-import { flowControlOf, HandshakeRecorder, resumeAccepting, takeOverReads } from "../../deno_internals/tls_socket.ts";
-import { isVersion3, Transcript } from "../../network/key_proof.ts";
+import { flowControlOf, resumeAccepting, takeOverReads } from "../../deno_internals/tls_socket.ts";
 import type { AcceptedSocket, Acceptor, ListenerAddress } from "../../network/server/listener.ts";
 import type { TlsHandshake } from "../../network/server/login.ts";
 import { StreamSocket } from "../../network/stream_socket.ts";
-import { hasFullTls, peerChain, REISSUE_ADVICE } from "../../network/tls_support.ts";
+import { hasFullTls, peerChain, requireCheckable } from "../../network/tls_support.ts";
 import type { ListenerTls } from "./listener_tls.ts";
 
 /** Sockets that may wait for the broker to start. */
 const MAX_WAITING = 4096;
-const MAX_ADDRESSES = 10_000;
 /** The longest pause in accepting once file descriptors are available again. */
 const RESUME_ACCEPTING_MS = 250;
 
@@ -85,9 +82,7 @@ async function bindTls(
 
 /** The TLS handshakes of one listener. */
 class Handshakes {
-  #current: Pick<ListenerTls, "identity" | "caCerts"> & Record<"usual" | "tls12", SecureContext> | null = null;
-  /** By address: whether its latest failure calls for TLS 1.2, in which a version 1 certificate can be checked. */
-  readonly #needsTls12 = new FairCache<boolean>(MAX_ADDRESSES);
+  #current: Pick<ListenerTls, "identity" | "caCerts"> & { readonly context: SecureContext } | null = null;
 
   constructor(private readonly tls: ListenerTls, private readonly admitsBrokers: boolean) {}
 
@@ -101,35 +96,23 @@ class Handshakes {
         await turn();
         if (tcp.destroyed) throw new Error("the connection is closed");
         const { clientAuth } = this.tls.security;
-        const { der: serverCertificate, isVersion3 } = this.tls.identity.certificate;
-        const host = tcp.remoteAddress ?? "";
-        // X.509 version 1 client certificates need TLS 1.2. For an unknown address, guess from the broker's own
-        // certificate, since both are usually created with the same commands.
-        const isTls12 = clientAuth !== "none" && (this.#needsTls12.get(host) ?? !isVersion3);
+        const serverCertificate = this.tls.identity.certificate.der;
         const socket = new TLSSocket(tcp, {
           isServer: true,
-          secureContext: this.#contexts()[isTls12 ? "tls12" : "usual"],
+          secureContext: this.#context(),
           requestCert: clientAuth !== "none",
           // Only so that a client without a certificate gets an alert that says so.
           rejectUnauthorized: clientAuth === "required" && !this.admitsBrokers,
         });
-        const keyCheck = clientAuth === "none" ? null : new KeyCheck(socket, tcp);
         stream = new StreamSocket(socket, flowControlOf(tcp));
-        takeOverReads(socket, tcp, {
-          onData: (bytes) => stream!.receive(bytes),
-          turn,
-          recorder: keyCheck?.recorder ?? null,
-        });
+        takeOverReads(socket, tcp, { onData: (bytes) => stream!.receive(bytes), turn });
         await new Promise((resolve, reject) => {
           const closed = () => reject(new Error("the connection is closed"));
           socket.once("secure", resolve).once("error", reject).once("end", closed).once("close", closed);
-        }).catch((error) => {
-          if (isTls12 && /version|protocol|incompatible/i.test(error.message)) this.#needsTls12.set(host, false);
-          throw error;
         });
         // A session resumed from another listener can bring certificates that this listener has not asked for.
-        const clientChain = keyCheck === null ? [] : peerChain(socket);
-        if (keyCheck?.passes(clientChain[0]) === false) throw this.#unproved(socket, host, clientChain);
+        const clientChain = clientAuth === "none" ? [] : peerChain(socket);
+        if (clientChain.length > 0) requireCheckable(clientChain[0]);
         this.tls.policy.check(socket.getCipher().standardName);
         return { serverCertificate, clientChain, serverName: socket.servername || null };
       },
@@ -140,51 +123,13 @@ class Handshakes {
     };
   }
 
-  #contexts() {
+  #context(): SecureContext {
     const { identity, caCerts, policy: { versions } } = this.tls;
     if (this.#current?.identity !== identity || this.#current.caCerts !== caCerts) {
       const options = { cert: identity.cert, key: identity.key, ca: caCerts.map(({ pem }) => pem), ...versions };
-      const tls12 = createSecureContext({ ...options, maxVersion: versions.minVersion });
-      this.#current = { identity, caCerts, usual: createSecureContext(options), tls12 };
+      this.#current = { identity, caCerts, context: createSecureContext(options) };
     }
-    return this.#current;
-  }
-
-  /** Returns why a version 1 certificate is refused, and prepares for the client's next attempt. @throws {Error} */
-  #unproved(socket: TLSSocket, host: string, chain: readonly Uint8Array[]): Error {
-    const { subject } = this.tls.verify(chain).certificate;
-    if (socket.getProtocol() === "TLSv1.2") {
-      return new Error(`the client does not have the key of certificate ${subject}`);
-    }
-    this.#needsTls12.set(host, true);
-    const next = this.tls.policy.versions.minVersion === "TLSv1.2"
-      ? "is offered to this address from now on"
-      : `is not enabled; ${REISSUE_ADVICE}`;
-    return new Error(`certificate ${subject} is of X.509 version 1 and needs TLS 1.2, which ${next}`);
-  }
-}
-
-/**
- * Checks that a client has the key of its certificate; see `key_proof.ts`. The client gets its session ticket only after
- * that, so a resumed session of TLS 1.2 needs no new proof.
- */
-class KeyCheck {
-  readonly recorder: HandshakeRecorder;
-  #transcript: Transcript | null = new Transcript();
-
-  constructor(private readonly socket: TLSSocket, tcp: TcpSocket) {
-    this.recorder = new HandshakeRecorder(socket, tcp, (sender, bytes) => this.#transcript?.record(sender, bytes));
-  }
-
-  /** After the handshake: returns whether the client has the key, and if so lets the connection continue. */
-  passes(certificate: Uint8Array | undefined): boolean {
-    const { socket, recorder } = this;
-    const isProved = certificate === undefined || isVersion3(certificate) ||
-      (recorder.isRecording && socket.getProtocol() === "TLSv1.2" &&
-        (recorder.isSessionReused || this.#transcript!.proves("client", certificate)));
-    this.#transcript = null;
-    if (isProved) recorder.release();
-    return isProved;
+    return this.#current.context;
   }
 }
 

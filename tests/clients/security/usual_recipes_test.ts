@@ -1,7 +1,10 @@
 /** Certificates and TLS settings that have served Kafka for years. */
 
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import { createPrivateKey } from "node:crypto";
 import { connectToBroker } from "../../../lib/network/client/broker_tls.ts";
+import { toPem } from "../../../lib/security/tls/der.ts";
 import { kcat } from "../../support/clients/kcat.ts";
 import { kaasCommand, until } from "../../support/processes/broker_process.ts";
 import { ClientProcess } from "../../support/processes/client_process.ts";
@@ -14,6 +17,19 @@ import { SecuredBroker, securityTest } from "../../support/security/secured_brok
 async function healthOverTls(pki: Pki, port: number): Promise<string> {
   using client = Deno.createHttpClient({ caCerts: [pki.read("ca.crt")] });
   return await (await fetch(`https://localhost:${port}/metrics`, { client })).text();
+}
+
+/** Writes a key with the public numbers of `owner` and the private ones of `thief`. openssl compares only the former. */
+function forgedKey(pki: Pki, owner: string, thief: string): string {
+  const [{ n, x, y }, own] = [owner, thief].map((name) =>
+    createPrivateKey(pki.read(`${name}.key`)).export({ format: "jwk" })
+  );
+  const der = createPrivateKey(pki.read(`${thief}.key`)).export({ type: "pkcs8", format: "der" });
+  for (const [theirs, ours] of n ? [[n, own.n]] : [[x, own.x], [y, own.y]]) {
+    Buffer.from(theirs, "base64url").copy(der, der.indexOf(Buffer.from(ours, "base64url")));
+  }
+  pki.write("forged.key", toPem("PRIVATE KEY", der));
+  return "forged";
 }
 
 securityTest(
@@ -54,9 +70,6 @@ securityTest(
         ...settings.flatMap((one) => ["-X", one]),
       ]);
       assert.ok(success, stderr);
-      for (const name of ["old", "curve"]) {
-        assert.deepEqual(await visit(["OLD", "OLD"], name), { served: true, resumed: true });
-      }
       for (const listener of ["OLD", "NEW"]) {
         const line = `admin topics list -b localhost:${broker.ports[listener]} --tls-ca ${
           pki.path("ca.crt")
@@ -64,60 +77,29 @@ securityTest(
         assert.equal((await run(line.split(" "))).err, "");
       }
     });
-    await t.step("TLS 1.2 sessions cannot be resumed by session ID", () => {
-      const output = pki.openssl(
-        `s_client -tls1_2 -no_ticket -reconnect -cert old.pem -connect ${broker.address("OLD")}`,
-      );
-      assert.deepEqual(new Set(output.match(/^(New|Reused)/gm)), new Set(["New"]));
-    });
-    await t.step("a TLS 1.3 client fails its first connection attempt, and succeeds at the second", async () => {
-      assert.deepEqual([(await visit(["NEW"], "old")).served, (await visit(["NEW"], "old")).served], [false, true]);
-      await broker.logged(/version 1 and needs TLS 1.2/);
-    });
-    await t.step("a client without the certificate's key is rejected, and gets no session ticket", async () => {
-      for (const [name, key] of [["old", "thief"], ["curve", "alice"]]) {
-        for (const listener of ["OLD", "NEW"]) {
-          assert.deepEqual(await visit([listener, listener], name, key, true), { served: false, resumed: false });
-        }
+    for (const [name, thief] of [["old", "thief"], ["curve", "alice"]]) {
+      for (const version of ["tls1_2", "tls1_3"]) {
+        await t.step(`a client needs the key of ${name}.crt in ${version}, also for a session ticket`, async () => {
+          const tls12 = version === "tls1_2";
+          for (const route of [["OLD", "OLD"], ["NEW", "NEW"]]) {
+            assert.deepEqual(await visit(route, name, name, tls12), { served: true, resumed: true });
+            assert.deepEqual(await visit(route, name, thief, tls12), { served: false, resumed: false });
+          }
+        });
+        await t.step(`a server needs the key of ${name}.crt in ${version}`, async () => {
+          for (const key of [name, forgedKey(pki, name, thief)]) {
+            const port = freePort();
+            const args = `s_server -www -${version} -accept 127.0.0.1:${port} -cert ${name}.crt -key ${key}.key`;
+            const options = { args: args.split(" "), cwd: pki.folder, stdout: "null", stderr: "null" } as const;
+            await using _server = new Deno.Command("openssl", options).spawn();
+            await until(() => Deno.connect({ port }).then((one) => (one.close(), true), () => false), "openssl");
+            const connecting = connectToBroker("127.0.0.1", port, [], new AbortController().signal);
+            if (key === name) (await connecting).socket.close();
+            else await assert.rejects(connecting, /unable to verify the first certificate/);
+          }
+        });
       }
-      // The second text is that of Deno 2.9.10, which notices the wrong key before kaas does.
-      await broker.logged(/does not have the key of certificate CN=curve|unable to verify the first certificate/);
-    });
-    await t.step(
-      "a TLS 1.3-only client connects at its second attempt, and a stolen certificate is still rejected",
-      async () => {
-        const connects = (name: string) =>
-          succeeds(
-            "openssl",
-            "s_client",
-            "-tls1_3",
-            "-cert",
-            pki.path(`${name}.pem`),
-            "-connect",
-            broker.address("OLD"),
-          );
-        assert.deepEqual([connects("alice"), connects("alice")], [false, true]);
-        assert.ok(!(await visit(["OLD", "OLD"], "old", "thief")).served);
-      },
-    );
-    await t.step("inter-broker TLS rejects a server without its certificate's key", async () => {
-      pki.openssl("ec -in curve.key -outform DER -out real");
-      // The private number is changed. openssl compares only the public one with the certificate.
-      Deno.writeFileSync(
-        pki.path("forged"),
-        Deno.readFileSync(pki.path("real")).map((byte, at) => at === 20 ? ~byte : byte),
-      );
-      for (const key of ["real", "forged", "forged -tls1_3"]) {
-        const port = freePort();
-        const args = `s_server -www -accept 127.0.0.1:${port} -cert curve.crt -keyform DER -key ${key}`.split(" ");
-        await using _server = new Deno.Command("openssl", { args, cwd: pki.folder, stdout: "null", stderr: "null" })
-          .spawn();
-        await until(() => Deno.connect({ port }).then((one) => (one.close(), true), () => false), "openssl to listen");
-        const connecting = connectToBroker("127.0.0.1", port, [], new AbortController().signal);
-        if (key === "real") (await connecting).socket.close();
-        else await assert.rejects(connecting, /its key was not proved|unable to verify the first certificate/);
-      }
-    });
+    }
   },
   "franz-go",
   "kcat",

@@ -7,13 +7,7 @@ import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
 import { connect, createSecureContext, TLSSocket } from "node:tls";
-import {
-  flowControlOf,
-  HandshakeRecorder,
-  peerCertificates,
-  takeOverReads,
-} from "../../../lib/deno_internals/tls_socket.ts";
-import { Transcript } from "../../../lib/network/key_proof.ts";
+import { flowControlOf, peerCertificates, takeOverReads } from "../../../lib/deno_internals/tls_socket.ts";
 import { hasFullTls } from "../../../lib/network/tls_support.ts";
 import { issueCertificate } from "../../../lib/security/tls/issuing.ts";
 import { until } from "../../support/processes/broker_process.ts";
@@ -33,20 +27,15 @@ Deno.test("Deno's TLS sockets have the internals that kaas relies on", { ignore:
   await once(server.listen(0, "127.0.0.1"), "listening");
   const { port } = server.address() as AddressInfo;
   const client = connect({ host: "127.0.0.1", port, servername: "localhost", ...options });
-  let isClientSecure = false;
-  client.on("secureConnect", () => isClientSecure = true);
   const [tcp] = await once(server, "connection");
   const socket = new TLSSocket(tcp, { isServer: true, secureContext: createSecureContext(options), requestCert: true });
   for (const one of [client, socket, tcp]) cleanup.defer(() => void one.on("error", () => {}).destroy());
 
-  const transcript = new Transcript();
-  const recorder = new HandshakeRecorder(socket, tcp, (sender, bytes) => transcript.record(sender, bytes));
   const firstTurn = Promise.withResolvers<void>();
   let turns = 0;
   let received = "";
   const buffers = new Set<ArrayBufferLike>();
   takeOverReads(socket, tcp, {
-    recorder,
     turn: () => (turns++, firstTurn.promise),
     onData(bytes) {
       received += Buffer.from(bytes);
@@ -62,16 +51,8 @@ Deno.test("Deno's TLS sockets have the internals that kaas relies on", { ignore:
     firstTurn.resolve();
     await secure;
   });
-  await t.step("the client's certificate is available, and the recorded handshake proves it", () => {
+  await t.step("the client's certificate is available", () => {
     assert.deepEqual(peerCertificates(socket).map((der) => new Uint8Array(der)), [certificate]);
-    assert.ok(recorder.isRecording && !recorder.isSessionReused);
-    assert.ok(transcript.proves("client", certificate));
-  });
-  await t.step("the server's last handshake messages are held back until release()", async () => {
-    await delay(QUIET_MS);
-    assert.ok(!isClientSecure);
-    recorder.release();
-    await until(() => isClientSecure, "the end of the handshake");
   });
   await t.step("reads share one buffer, and stop while they are paused", async () => {
     const flow = flowControlOf(tcp);
