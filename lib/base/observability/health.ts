@@ -60,6 +60,8 @@ export interface BrokerHealthState {
   readonly volumeProblems: readonly string[];
   /** Why listeners cannot authenticate their clients. */
   readonly loginProblems?: readonly string[] | undefined;
+  /** Only the first attempt delays readiness. An issuer's outage would otherwise take all brokers from all clients. */
+  readonly awaitsIssuer?: boolean | undefined;
   readonly certificates?: readonly CertificateProblem[];
 }
 
@@ -113,7 +115,7 @@ export function brokerIsReady(state: BrokerHealthState): HealthReport {
       ? "no session: leading no partitions until a new session is written to the volume"
       : null,
     state.isStarted && state.toOpen > 0 ? `${counted(state.toOpen, "partition")} to be opened` : null,
-    ...state.loginProblems ?? [],
+    state.awaitsIssuer ? "starting: reading the OAuth issuer's keys" : null,
     state.isStopping && state.duties === 0 ? HANDED_OVER : null,
   ]);
 }
@@ -127,6 +129,7 @@ export function brokerIsHealthy(state: BrokerHealthState): HealthReport {
     controllerProblem(state.assignmentProblem),
     heartbeatProblem(state),
     ...state.volumeProblems,
+    ...state.loginProblems ?? [],
     ...certificateFailures(state),
     ...state.violations.map(violationText),
     ...stalled.slice(0, LISTED_PARTITIONS),

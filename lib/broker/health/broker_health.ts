@@ -56,12 +56,17 @@ interface WatchedSnapshots {
   unreplacedTopics(): string[];
 }
 
+interface WatchedLogins {
+  readonly problems: readonly string[];
+  readonly isStarting: boolean;
+}
+
 /** The broker's health. Queried from before the broker joins its cluster until the process exits. */
 export class BrokerHealth implements HealthSource {
   #node: MonitoredNode | null = null;
   #connections: ReadonlySet<Connection> = new Set();
   #snapshots: WatchedSnapshots | null = null;
-  #logins: { readonly problems: readonly string[] } | null = null;
+  #logins: WatchedLogins | null = null;
   #isServing = false;
   #isStopping = false;
   #superseded: string | null = null;
@@ -96,7 +101,7 @@ export class BrokerHealth implements HealthSource {
     this.#snapshots = snapshots;
   }
 
-  watchLogins(logins: { readonly problems: readonly string[] }): void {
+  watchLogins(logins: WatchedLogins): void {
     this.#logins = logins;
   }
 
@@ -200,6 +205,7 @@ export class BrokerHealth implements HealthSource {
       isDraining: node?.membership.report.isDraining === true,
       stalled: this.#stalled(),
       loginProblems: this.#logins?.problems,
+      awaitsIssuer: this.#logins?.isStarting,
       certificates: node?.certificates?.problems(),
       violations: [
         node?.membership.violation,

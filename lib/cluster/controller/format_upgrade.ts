@@ -27,9 +27,7 @@ import { brokersFolder } from "../membership/membership.ts";
 import { controllersFolder, type VolumeView } from "./create_controller.ts";
 
 /** The oldest release whose brokers this one can join: the previous one. */
-const OLDEST_PEER = "0.8.0";
-/** Its leases name no version. Those of earlier releases are refused for their format. */
-const FIRST_OF_FORMAT_4 = "0.8.0";
+const OLDEST_PEER = "0.9.0";
 
 const RAISE_RETRY_MS = 2000;
 
@@ -100,7 +98,7 @@ export async function raiseFormat(volume: Volume, format: number): Promise<void>
  * @throws {OlderVersionError} @throws {DiskError}
  */
 export async function refuseOlderReleases(volume: Volume, brokers: LeaseWatch<LeaseRecord>): Promise<void> {
-  const isOlder = ({ version = FIRST_OF_FORMAT_4 }: LeaseRecord) => sortable(version) < sortable(OLDEST_PEER);
+  const isOlder = ({ version = "0.0.0" }: LeaseRecord) => sortable(version) < sortable(OLDEST_PEER);
   await brokers.observe();
   if (brokers.observations().some(({ record }) => isOlder(record))) {
     await awaitOlderSessions(volume, [brokers], isOlder);

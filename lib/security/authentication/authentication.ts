@@ -90,6 +90,10 @@ export class Authentication {
     return [...this.#oauth.values()].flatMap(({ problem }) => problem ?? []);
   }
 
+  get isStarting(): boolean {
+    return this.#oauth.values().some(({ isStarting }) => isStarting);
+  }
+
   /** Reads users, tokens and keys, and starts to follow them. @throws {Error} if the volume cannot be used */
   async start(): Promise<void> {
     const { clock, logger, config, secret, tls } = this.options;

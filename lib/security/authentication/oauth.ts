@@ -58,7 +58,12 @@ export class OAuthValidator {
     return `listener ${this.security.name} cannot check tokens: the OAuth issuer's keys ${cause}`;
   }
 
-  /** Starts to read the keys. An issuer that is down keeps the broker from being ready, but not from starting. */
+  /** Whether the first attempt to read the keys is still running. */
+  get isStarting(): boolean {
+    return this.#keys === null && !this.#hasReadFailed;
+  }
+
+  /** Starts to read the keys. */
   start(): void {
     void this.#refresh();
     const intervalMs = Math.min(this.#refreshMs, this.#backoffMs);

@@ -200,7 +200,7 @@ Deno.test("The JWKS is reloaded for an unknown key ID at a limited rate, and cac
 });
 
 securityTest(
-  "Without the issuer's keys, a broker is not ready, and lets clients with tokens try again",
+  "Without the issuer's keys, a broker is ready but unhealthy, and lets clients with tokens try again",
   async (pki) => {
     const { jwks, sign } = await signer("one");
     await using broker = await SecuredBroker.start(pki, [SASL], {
@@ -213,10 +213,11 @@ securityTest(
     // A refusal would resolve, with its error code.
     await assert.rejects(tryLogIn(client, credentials));
     const cause = /listener SASL_PLAINTEXT cannot check tokens: the OAuth issuer's keys cannot be read/;
-    await healthSays(broker.process, "/readyz", cause);
+    await healthSays(broker.process, "/healthz", cause);
+    await healthSays(broker.process, "/readyz", /^ok/);
     assert.match((await broker.admin("health")).out, cause);
     pki.write("jwks", jwks);
-    await healthSays(broker.process, "/readyz", /^ok/);
+    await healthSays(broker.process, "/healthz", /^ok/);
     assert.ok(await getsIn(broker.connect(SASL), credentials));
   },
 );

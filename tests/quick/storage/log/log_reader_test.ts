@@ -246,7 +246,7 @@ storageTest("Reads during a segment removal finish or fail as out of range", asy
   const deleted = log.deleteRecords(25);
   for (const [offset, outcome] of (await Promise.all(reads)).entries()) {
     if (outcome.kind === "batches") assert.equal(baseOffset(outcome.bytes), offset);
-    else assert.equal(outcome.errorCode, ErrorCode.OFFSET_OUT_OF_RANGE);
+    else assert.deepEqual([outcome.errorCode, offset < 25], [ErrorCode.OFFSET_OUT_OF_RANGE, true], `${offset}`);
   }
   assert.deepEqual(await deleted, { errorCode: 0, lowWatermark: 25 });
   assert.deepEqual(await offsetsOf(log), numbers(25, 5));

@@ -3,6 +3,7 @@
  * row. The rules stand in `transaction_world.ts`.
  */
 
+import assert from "node:assert/strict";
 import { TransactionWorld } from "../../../quick/coordinator/simulation/transactions/transaction_world.ts";
 import { forEachSeed } from "../../../support/seeds.ts";
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
@@ -52,7 +53,7 @@ for (const protocol of [1, 2] as const) {
       await world.start();
       world.disk.crashAfter(world.disk.operations + call);
       await world.work(3);
-      if (!world.disk.crashed) break;
+      if (!world.disk.crashed) return assert.ok(call > 20, `three transactions took only ${call - 1} disk calls`);
       await restarted(world);
       await world.finish();
       await world.check();

@@ -1,6 +1,8 @@
 /** Erasing from a log with transactions, with a crash after each call to the disk. */
 
 import assert from "node:assert/strict";
+import { sizeInBytes } from "../../../../lib/protocol/records/batch.ts";
+import { openRecords } from "../../../../lib/protocol/records/record.ts";
 import { defaultLogConfig } from "../../../../lib/storage/log/log_config.ts";
 import { createResources } from "../../../../lib/storage/log/resources.ts";
 import type { PartitionLog } from "../../../../lib/storage/partition_log.ts";
@@ -15,6 +17,18 @@ import { noSession } from "../../../support/volumes/no_session.ts";
 
 const FOLDER = "/data/topic/0";
 const erasing = { ...options, includesDeleted: false, hasFreeSpace: () => true };
+
+/** Returns the offsets of the records in all segment files, whatever their names say. They may be compressed. */
+async function storedOffsets(disk: SimulatedDisk): Promise<number[]> {
+  const offsets: number[] = [];
+  for (const { name } of (await disk.list(FOLDER)).filter(({ name }) => name.includes(".log"))) {
+    const bytes = await disk.readFile(`${FOLDER}/${name}`);
+    for (let at = 0; at < bytes.length; at += sizeInBytes(bytes, at)) {
+      for (const cursor = openRecords(bytes, at); cursor.next();) offsets.push(cursor.offset);
+    }
+  }
+  return offsets;
+}
 
 /** Crashes after `point` disk calls. Returns the number of calls. */
 async function eraseUntil(seed: number, point: number): Promise<number> {
@@ -62,8 +76,9 @@ async function eraseUntil(seed: number, point: number): Promise<number> {
     .map(({ fate: _, ...record }) => record);
   if (isAccepted) assert.deepEqual(await consumeCommitted(log, random), kept);
   assert.ok(await erase(log));
-  // The segments now lack the records, with or without the list.
-  assert.deepEqual((await log.eraser.plan(offsets, false)).added.offsets, []);
+  const stored = new Set(await storedOffsets(disk));
+  assert.deepEqual(offsets.filter((offset) => stored.has(offset)), []);
+  assert.ok(kept.every(({ offset }) => stored.has(offset)));
   assert.deepEqual(await consumeCommitted(log, random), kept);
   assert.deepEqual([log.report.tornTail, log.lostOffsets, log.undecidedOffsets], [null, [], []]);
   await log.relinquish();
