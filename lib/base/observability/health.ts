@@ -208,7 +208,7 @@ export function brokerProblems(
   const problems: { check: string; isOutage: boolean; text: string }[] = [];
   const add = (check: string, text: string | null | false, isOutage = false) =>
     text && problems.push({ check, isOutage, text });
-  for (const reason of brokerIsReady(state).reasons) add("ready", reason);
+  for (const reason of [...brokerIsReady(state).reasons, ...state.loginProblems ?? []]) add("ready", reason);
   // An assertion may name a topic.
   for (const text of state.violations) add("invariant", violationText(withDetails ? text : "see the log"));
   for (const text of [state.assignmentProblem ?? [], state.controllerProblems].flat()) {

@@ -213,11 +213,11 @@ securityTest(
     // A refusal would resolve, with its error code.
     await assert.rejects(tryLogIn(client, credentials));
     const cause = /listener SASL_PLAINTEXT cannot check tokens: the OAuth issuer's keys cannot be read/;
-    await healthSays(broker.process, "/healthz", cause);
+    await healthSays(broker.process, "/healthz", /"healthy":false,"ready":true/);
     await healthSays(broker.process, "/readyz", /^ok/);
     assert.match((await broker.admin("health")).out, cause);
     pki.write("jwks", jwks);
-    await healthSays(broker.process, "/healthz", /^ok/);
+    await healthSays(broker.process, "/healthz", /"healthy":true/);
     assert.ok(await getsIn(broker.connect(SASL), credentials));
   },
 );

@@ -147,13 +147,11 @@ function resourceToAlter(
   { resourceType, resourceName, alteration }: AlterationRequest,
   access: Access,
 ): ConfigResource | Refusal {
-  const resource = findConfigResource(broker, resourceType, resourceName);
-  if (resourceType === ResourceType.BROKER && isRefusal(resource)) return resource;
   if (resourceType === ResourceType.BROKER_LOGGER && alteration.kind === "replace") {
     return refuse(ErrorCode.INVALID_REQUEST, "log levels can only be altered with IncrementalAlterConfigs");
   }
   return ambiguousChanges(changesOf(alteration)) ?? configDenial(access, "AlterConfigs", resourceType, resourceName) ??
-    resource;
+    findConfigResource(broker, resourceType, resourceName);
 }
 
 function keyOf({ resourceType, resourceName }: AlterationRequest): string {

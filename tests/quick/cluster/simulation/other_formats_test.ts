@@ -70,7 +70,7 @@ Deno.test("The controller treats a broker with an older data format as dead, des
 
 Deno.test("A broker refuses to join an older release that has the same format, until that has left", async () => {
   const world = await startedWorld([]);
-  const [old] = await Promise.all([joinAsOld(world, { version: undefined }), world.pass(SESSION_MS)]);
+  const [old] = await Promise.all([joinAsOld(world, { version: "0.8.12" }), world.pass(SESSION_MS)]);
   const volume = { disk: world.disk, clock: world.clock, dataFolder: "/data", durationMs: SESSION_MS };
   const attempt = async () => {
     const brokers = new LeaseWatch({ ...volume, folder: brokersFolder("/data"), parse: parseLease });
