@@ -3,6 +3,12 @@
 import type { Server, Socket as TcpSocket } from "node:net";
 import type { TLSSocket } from "node:tls";
 
+/**
+ * Whether the runtime checks that a peer has the key of a certificate of X.509 version 1, which the usual
+ * `openssl x509 -req` produces. Earlier releases accept any signature.
+ */
+export const checksVersion1 = Deno.version.deno.localeCompare("2.9.10", "en", { numeric: true }) >= 0;
+
 /** All sockets of this thread read into these. Each chunk is passed on before the next is read. */
 const ENCRYPTED = new Uint8Array(64 * 1024);
 const DECRYPTED = new Uint8Array(128 * 1024);

@@ -2,16 +2,10 @@
 
 import { TLSSocket } from "node:tls";
 import { limitReached } from "../base/client.ts";
-import { peerCertificates } from "../deno_internals/tls_socket.ts";
+import { checksVersion1, peerCertificates } from "../deno_internals/tls_socket.ts";
 
 /** False on Deno 2.6, whose `node:tls` cannot serve, nor check that an unvalidated server has its private key. */
 export const hasFullTls = "getPeerX509Certificate" in TLSSocket.prototype;
-
-/**
- * Whether the runtime checks that a peer has the key of a certificate of X.509 version 1, which the usual
- * `openssl x509 -req` produces. Earlier releases accept any signature.
- */
-const checksVersion1 = Deno.version.deno.localeCompare("2.9.10", "en", { numeric: true }) >= 0;
 
 /** The runtime fails every handshake with a shorter key. */
 export const MIN_RSA_BITS = 2048;

@@ -51,7 +51,7 @@ export function* folderMetrics(disk: GuardedDisk, resources: FolderResources, wa
   const operations = folders.flatMap(({ path }) => OPERATIONS.map((operation) => ({ folder: path, operation })));
   yield metricBuilders(operations, (labels) => labels).histogram(
     "kaas_volume_operation_seconds",
-    "Time of a sync or another operation on logs and journals.",
+    "Time of a sync or another operation on logs and journals. A sync of the write-ahead log includes its write.",
     ({ folder, operation }) => disk.threadsAt(folder).times.of(operation),
   );
   yield* walMetrics(disk, wals);

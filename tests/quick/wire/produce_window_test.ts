@@ -17,16 +17,16 @@ for (const [batchBytes, expected] of [[16_000, [5]], [1000, []]] as const) {
       async (wire) => {
         await wire.createTopic("t");
         await wire.produce("t", batchOf(["opens the log"]));
-        const awaited = mock.method(PartitionLog.prototype, "whenDurable").mock;
+        const appends = mock.method(PartitionLog.prototype, "append").mock;
         const expedited: number[] = [];
-        mock.method(PartitionLog.prototype, "expedite", () => void expedited.push(awaited.callCount()));
+        mock.method(PartitionLog.prototype, "expedite", () => void expedited.push(appends.callCount()));
         using _ = { [Symbol.dispose]: () => mock.restoreAll() };
         const syncs = Promise.withResolvers<void>();
         disk.hook = (operation) => operation === "sync" ? syncs.promise : undefined;
 
         const request = wire.produceInput("t", { 0: batchOf(["x".repeat(batchBytes)]) });
         for (let count = 0; count < REQUESTS; count++) await wire.client.send(produceRequest, 9, request);
-        await until(() => awaited.callCount() === REQUESTS, "the appends").finally(syncs.resolve);
+        await until(() => appends.callCount() === REQUESTS, "the appends").finally(syncs.resolve);
         for (let count = 0; count < REQUESTS; count++) await wire.client.receive(produceResponse, 9);
         assert.deepEqual(expedited, expected);
       },

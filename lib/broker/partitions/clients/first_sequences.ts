@@ -4,7 +4,7 @@
  * never be appended.
  */
 import { FairCache } from "../../../base/client.ts";
-import type { BatchOrigin } from "./awaited_retries.ts";
+import type { BatchOrigin } from "../awaited_retries.ts";
 
 /** Maximum number of (partition, producer) entries. */
 const KEPT = 10_000;

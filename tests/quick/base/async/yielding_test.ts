@@ -130,7 +130,7 @@ Deno.test("Produce yields to the event loop between batches that are slow to val
     const replies = responses[0].partitionResponses;
     assert.deepEqual(replies.map(({ errorCode }) => errorCode), three.map(() => ErrorCode.NONE));
     assert.deepEqual(replies.map(({ baseOffset }) => baseOffset), [0, 1, 2]);
-    assert.equal(count.turns, 5, "between three preparations and three appends");
+    assert.equal(count.turns, 2, "between three batches");
   });
 });
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { AwaitedRetries, originOf } from "../../../../lib/broker/partitions/clients/awaited_retries.ts";
+import { AwaitedRetries, originOf } from "../../../../lib/broker/partitions/awaited_retries.ts";
 import { buildBatch } from "../../../../lib/protocol/records/record.ts";
 import { ProducerTable } from "../../../../lib/storage/side_files/producer_table.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";

@@ -13,14 +13,14 @@
  * with a connection. This broker cannot know of the earlier batch then. So any gap of librdkafka gets a retriable error
  * at first, after which it starts over from its oldest unacknowledged batch. Only a gap that it repeats is real.
  */
-import { FairCache } from "../../../base/client.ts";
-import type { Clock } from "../../../base/clock.ts";
-import { MAX_TOPIC_NAME_LENGTH } from "../../../cluster/topics/topic_name.ts";
-import type { ClientLibrary } from "../../../network/server/client_library.ts";
-import { baseSequence, HEADER_BYTES, magic, producerEpoch, producerId } from "../../../protocol/records/batch.ts";
-import type { PartitionLog } from "../../../storage/partition_log.ts";
-import { expectedSequence } from "../../../storage/side_files/producer_state.ts";
-import type { ProducerRow } from "../../../storage/side_files/producer_table.ts";
+import { FairCache } from "../../base/client.ts";
+import type { Clock } from "../../base/clock.ts";
+import { MAX_TOPIC_NAME_LENGTH } from "../../cluster/topics/topic_name.ts";
+import type { ClientLibrary } from "../../network/server/client_library.ts";
+import { baseSequence, HEADER_BYTES, magic, producerEpoch, producerId } from "../../protocol/records/batch.ts";
+import type { PartitionLog } from "../../storage/partition_log.ts";
+import { expectedSequence } from "../../storage/side_files/producer_state.ts";
+import type { ProducerRow } from "../../storage/side_files/producer_table.ts";
 
 /** The producers' default delivery timeout. After it, a producer gives up on the batch and continues. */
 const MEMORY_MS = 120_000;
