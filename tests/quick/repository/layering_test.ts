@@ -150,6 +150,7 @@ const testPackages = ["axe-core", "playwright-core", "hash-wasm", "kafkajs"];
 const machineFiles = [
   /^lib\/base\/(clock\.ts|listener_sockets\.ts|observability\/)/,
   /^lib\/volume\/disk\//,
+  /^lib\/deno_internals\/tls_socket\.ts$/,
   /^lib\/network\/(server|client)\/(connection|listener|transport)\w*\.ts$/,
   /^lib\/security\/tls\/(listener_with_tls|client_tls)\.ts$/,
   /^lib\/kubernetes\//,
