@@ -11,7 +11,7 @@ import { Buffer } from "node:buffer";
 import { constants, createGunzip, createZstdDecompress, gzipSync, zstdCompressSync } from "node:zlib";
 import { limitReached } from "../../base/client.ts";
 import { ErrorCode, unreachable } from "../../base/errors.ts";
-import { decodeSync } from "../../deno_internals/zlib.ts";
+import { decodeSync, reusingDecoder } from "../../deno_internals/zlib.ts";
 import { Compression } from "./batch.ts";
 import { lz4Compress, lz4Decompress } from "./codecs/lz4.ts";
 import { snappyCompress, snappyDecompress } from "./codecs/snappy.ts";
@@ -169,11 +169,13 @@ function zstdDecompress(bytes: Uint8Array, maxBytes: number, scratch?: ScratchBu
   let total = 0;
   for (const frame of frames) {
     const maxOutputLength = Math.max(1, maxBytes - total);
-    const limits = { maxOutputLength, params: { [constants.ZSTD_d_windowLogMax]: MAX_ZSTD_WINDOW_LOG } };
     const part = catching(
       "zstd",
       maxBytes,
-      () => decodeAll(createZstdDecompress, frame.bytes, limits, frames.length === 1 ? scratch : undefined),
+      () =>
+        scratch && frames.length === 1
+          ? decodeZstdInto(frame.bytes, scratch.take(SCRATCH_CHUNK_BYTES), maxOutputLength)
+          : decodeAll(createZstdDecompress, frame.bytes, { maxOutputLength, ...ZSTD_LIMITS }),
     );
     if (part instanceof RecordsFault) return part;
     if (frame.contentBytes !== null && frame.contentBytes !== part.length) return malformed("zstd", "short content");
@@ -192,6 +194,8 @@ const MAX_ZSTD_FRAMES = 1024;
 
 /** Largest accepted zstd window (log₂ of its size): zstd's default limit, 128 MiB. */
 const MAX_ZSTD_WINDOW_LOG = 27;
+const ZSTD_LIMITS = { params: { [constants.ZSTD_d_windowLogMax]: MAX_ZSTD_WINDOW_LOG } };
+const decodeZstdInto = reusingDecoder(() => createZstdDecompress(ZSTD_LIMITS));
 
 function catching(codec: CompressionName, maxBytes: number, run: () => Uint8Array): Uint8Array | RecordsFault {
   try {
