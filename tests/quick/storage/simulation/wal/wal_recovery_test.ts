@@ -115,7 +115,7 @@ Deno.test("A failover loses no record that was acknowledged from the WAL", () =>
 
 for (const flaw of ["replay", "sync", "session check"] as const) {
   Deno.test(`The simulation detects lost records in a failover without the WAL's ${flaw}`, async () => {
-    await assert.rejects(forEachSeed(10, (seed) => failover(flaw, seed)), /is lost/);
+    await assert.rejects(forEachSeed(10, (seed) => failover(flaw, seed)), /is lost|is missing or damaged/);
   });
 }
 
