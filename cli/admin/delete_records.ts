@@ -7,7 +7,10 @@ import { withClusterOptions } from "./cluster_options.ts";
 export function deleteRecordsCommand(context: CommandContext) {
   return withClusterOptions(new Command("delete-records").description("Delete the records before an offset."))
     .option("--topic <TOPIC[:P,P]>", "topic, or some of its partitions")
-    .option("--before-offset <N|end>", "first offset to keep; end deletes all records")
+    .option(
+      "--before-offset <N|end>",
+      "first offset to keep; end deletes all records. Refused for a topic that is only compacted",
+    )
     .option("--from-file <JSON>", `partitions and offsets in kafka-delete-records format: {"partitions": [...]}`)
     .option("--yes", "do not ask for confirmation")
     .addHelpText("after", "\n  kaas delete-records --topic orders:0 --before-offset 1000")
