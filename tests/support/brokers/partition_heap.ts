@@ -4,6 +4,7 @@
  */
 
 import assert from "node:assert/strict";
+import { readdirSync, statSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { getHeapSpaceStatistics } from "node:v8";
 import { ErrorCode } from "../../../lib/base/errors.ts";
@@ -11,6 +12,7 @@ import { deleteTopicsRequest, deleteTopicsResponse } from "../../../lib/protocol
 import { produceRequest, produceResponse } from "../../../lib/protocol/messages/produce.ts";
 import { buildBatch } from "../../../lib/protocol/records/record.ts";
 import { WINDOW_BATCHES } from "../../../lib/storage/side_files/producer_table.ts";
+import { WAL_FOLDER } from "../../../lib/volume/layout.ts";
 import { until } from "../processes/broker_process.ts";
 import { WireBroker } from "./wire_broker.ts";
 
@@ -42,6 +44,10 @@ for (let baseSequence = 0; baseSequence < WINDOW_BATCHES; baseSequence++) {
   }
 }
 assert.equal((await wire.listOffset("wide", -1)).offset, PRODUCERS * WINDOW_BATCHES);
+// A write-back that is under way would count too, by up to a tenth.
+const walFolder = `${wire.folder}/${WAL_FOLDER}`;
+const hasEntries = (name) => name.endsWith(".wal") && statSync(`${walFolder}/${name}`, { throwIfNoEntry: false })?.size;
+await until(() => !readdirSync(walFolder, { recursive: true }).some(hasEntries), "the write-back", 120_000);
 const withTopic = await heapBytes();
 await wire.client.call(deleteTopicsRequest, deleteTopicsResponse, 5, {
   topics: [],
