@@ -1,6 +1,6 @@
 # Makes the kaas executable, then an image that holds it and the C library, and nothing else: no shell, no Node, no Deno.
 FROM node:24-bookworm-slim AS build
-RUN npm install --global deno@2.9.10
+RUN npm install --global deno@2.9.11
 WORKDIR /build
 COPY deno.json deno.lock main.ts ./
 COPY cli cli

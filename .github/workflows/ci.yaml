@@ -26,7 +26,7 @@ jobs:
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v7
-      - run: npm install --global deno@2.9.10
+      - run: npm install --global deno@2.9.11
       - run: deno task check
       - run: deno task docs && git diff --exit-code
       - run: deno task test
@@ -46,7 +46,7 @@ jobs:
     timeout-minutes: 15
     steps:
       - uses: actions/checkout@v7
-      - run: npx -y deno@2.9.10 task test tests/quick/cli/first_day_test.ts
+      - run: npx -y deno@2.9.11 task test tests/quick/cli/first_day_test.ts
 
   container:
     runs-on: ubuntu-24.04
@@ -111,7 +111,7 @@ jobs:
     timeout-minutes: 10
     steps:
       - uses: actions/checkout@v7
-      - run: npm install --global deno@2.9.10
+      - run: npm install --global deno@2.9.11
       - name: Report the dependencies that have a newer version
         env:
           NO_COLOR: "1"
@@ -135,7 +135,7 @@ jobs:
     steps:
       - uses: actions/checkout@v7
         with: { persist-credentials: false }
-      - run: npm install --global deno@2.9.10
+      - run: npm install --global deno@2.9.11
       - run: deno task release --all
       - name: Check that the executable runs, and has the tag's version
         run: |

@@ -138,7 +138,7 @@ function bindBasicTls(address: Deno.ListenTlsOptions, tls: ListenerTls): Accepto
   const { security } = tls;
   if (security.clientAuth !== "none" || tls.policy.isRestricted) {
     throw new Error(
-      `ssl.client.auth, ssl.cipher.suites and ssl.enabled.protocols need Deno 2.9, and this is ${Deno.version.deno}; make the executable with npx -y deno@2.9.10 task compile`,
+      `ssl.client.auth, ssl.cipher.suites and ssl.enabled.protocols need Deno 2.9, and this is ${Deno.version.deno}; make the executable with npx -y deno@2.9.11 task compile`,
     );
   }
   const listen = (port: number) => {
