@@ -20,7 +20,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: import
-          image: kaas:0.9.0
+          image: kaas:0.10.0
           # If Kafka requires authentication, mount a Secret with client.properties, and add --command-config.
           args:
             - import-kafka

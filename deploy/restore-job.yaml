@@ -35,7 +35,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: restore
-          image: kaas:0.9.0
+          image: kaas:0.10.0
           # For S3, give the URL here, remove the volume kaas-backup and its mount, and add the brokers'
           # serviceAccountName, or their Secret as envFrom: [{secretRef: {name: s3}}].
           args:

@@ -42,7 +42,7 @@
     <dependency>
       <groupId>kaas</groupId>
       <artifactId>kaas-test</artifactId>
-      <version>0.9.0</version>
+      <version>0.10.0</version>
       <scope>test</scope>
     </dependency>
   </dependencies>

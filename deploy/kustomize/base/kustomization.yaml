@@ -24,4 +24,4 @@ configurations:
 images:
   - name: kaas
     newName: kaas
-    newTag: 0.9.0
+    newTag: 0.10.0

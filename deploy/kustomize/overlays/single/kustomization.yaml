@@ -9,7 +9,7 @@ components:
 images:
   - name: kaas
     newName: kaas
-    newTag: 0.9.0
+    newTag: 0.10.0
 replicas:
   - name: kaas-controller
     count: 1

@@ -11,4 +11,4 @@ components:
 images:
   - name: kaas
     newName: kaas
-    newTag: 0.9.0
+    newTag: 0.10.0
