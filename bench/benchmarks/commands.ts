@@ -112,8 +112,8 @@ export const commandsBenchmark = new Command("commands")
           kaas topics create $NEW --partitions ${partitions} >/dev/null
           TIMEFORMAT="%R %U %S"; { time ${command} >out 2>&3; } 3>&2 2>&1
           wc -l <out; rm out; kcat -Q $(seq -f "-t $NEW:%g:-1" 0 ${
-          partitions - 1
-        }) | awk '{ sum += $NF } END { print sum }'
+            partitions - 1
+          }) | awk '{ sum += $NF } END { print sum }'
           kaas topics delete $NEW --yes >/dev/null`)).trim().split(/\s+/).map((text) => Number(text.replace(",", ".")));
         if (printed + written !== Math.floor(lines * share)) {
           throw new Error(`${command}: ${printed + written} records`);

@@ -56,9 +56,11 @@ export const snapshotsBenchmark = new Command("snapshots")
 
       await wire.createTopic("many", {}, flags.partitions);
       for (let partition = 0; partition < flags.partitions; partition++) {
-        await wire.append("many", { producerId: 1, producerEpoch: 0, baseSequence: 0, records: [{ value: "a" }] }, {
-          partition,
-        });
+        await wire.append(
+          "many",
+          { producerId: 1, producerEpoch: 0, baseSequence: 0, records: [{ value: "a" }] },
+          { partition },
+        );
       }
       const longestAckDuring = async (work: Promise<unknown>) => {
         let longestMs = 0;

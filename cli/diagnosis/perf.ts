@@ -32,10 +32,11 @@ const LINGER_MS = 5;
 const BATCH_BYTES = 256 * 1024;
 const MAX_RECORD_BYTES = 64 * 2 ** 20;
 /** Frees the space if the command is killed before it deletes its topic. */
-const TOPIC_SETTINGS = [{ name: "cleanup.policy", value: "delete" }, { name: "retention.ms", value: "86400000" }, {
-  name: "max.message.bytes",
-  value: String(2 * MAX_RECORD_BYTES),
-}];
+const TOPIC_SETTINGS = [
+  { name: "cleanup.policy", value: "delete" },
+  { name: "retention.ms", value: "86400000" },
+  { name: "max.message.bytes", value: String(2 * MAX_RECORD_BYTES) },
+];
 
 export async function perf(context: CommandContext, options: PerfOptions): Promise<void> {
   if (options.recordSize > MAX_RECORD_BYTES) throw new UsageError(["--record-size: expected 64MiB at most"]);
@@ -161,10 +162,13 @@ async function measure(client: ClusterClient, topic: string, options: PerfOption
 function perfText({ tests, syncs }: Awaited<ReturnType<typeof measure>>): string {
   const times = (one: { medianMs: number; p99Ms: number }) =>
     [one.medianMs, one.p99Ms].map((ms) => `${ms.toFixed(1)} ms`);
-  return table(["TEST", "#RECORDS/S", "#THROUGHPUT", "#MEDIAN", "#P99"], [
-    ...tests.map((
-      one,
-    ) => [one.test, Math.round(one.recordsPerSecond), `${sizeText(one.bytesPerSecond)}/s`, ...times(one)]),
-    ...syncs.map((one) => [`sync of ${one.path} by broker ${one.nodeId}`, null, null, ...times(one)]),
-  ]);
+  return table(
+    ["TEST", "#RECORDS/S", "#THROUGHPUT", "#MEDIAN", "#P99"],
+    [
+      ...tests.map((
+        one,
+      ) => [one.test, Math.round(one.recordsPerSecond), `${sizeText(one.bytesPerSecond)}/s`, ...times(one)]),
+      ...syncs.map((one) => [`sync of ${one.path} by broker ${one.nodeId}`, null, null, ...times(one)]),
+    ],
+  );
 }

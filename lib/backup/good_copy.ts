@@ -46,12 +46,10 @@ export class GoodCopy {
     const deleted = { firstOffset: 0, endOffset: image.logStartOffset };
     // Offsets that the leader has just failed to heal from this backup are unreadable there too, so need no protection.
     const beyondRepair = followsHealing ? difference(image.beyondRepair ?? [], image.unconfirmed ?? []) : [];
-    this.#offsets = difference([offsetsOf(stored.image)], [
-      deleted,
-      ...gapsOfLog(stored),
-      ...beyondRepair,
-      ...image.givenUp ?? [],
-    ]);
+    this.#offsets = difference(
+      [offsetsOf(stored.image)],
+      [deleted, ...gapsOfLog(stored), ...beyondRepair, ...image.givenUp ?? []],
+    );
   }
 
   /** Finds losses by comparing only the log's start offset, end offset and segment names with the backup's. */

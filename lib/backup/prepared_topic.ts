@@ -100,10 +100,15 @@ export class PreparedTopic {
     const { disk, folder } = this;
     const log = this.content.logs[partition];
     const prefixes = new Map(log.segments.map(({ baseOffset, prefix }) => [baseOffset, prefix]));
-    return writeLog(disk, directory, { ...log, history: importedHistory(ending.nowMs) }, {
-      place: ({ baseOffset }, name, path) => linkOrCopy(disk, `${folder}/${prefixes.get(baseOffset)}${name}`, path),
-      detachment: { ...ending, committing: new Set() },
-    });
+    return writeLog(
+      disk,
+      directory,
+      { ...log, history: importedHistory(ending.nowMs) },
+      {
+        place: ({ baseOffset }, name, path) => linkOrCopy(disk, `${folder}/${prefixes.get(baseOffset)}${name}`, path),
+        detachment: { ...ending, committing: new Set() },
+      },
+    );
   }
 
   /** Records the new topic's ID, so that a resumed import can tell its own topic from another of the same name. */

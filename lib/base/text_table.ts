@@ -55,10 +55,12 @@ export function sizeText(bytes: number): string {
 
 /** Formats a duration in the largest unit that is exact: `7 milliseconds`, `90 minutes`, `30 days`. */
 export function durationText(ms: number): string {
-  const units: [unit: string, ms: number][] = [["day", 86_400_000], ["hour", 3_600_000], ["minute", 60_000], [
-    "second",
-    1000,
-  ]];
+  const units: [unit: string, ms: number][] = [
+    ["day", 86_400_000],
+    ["hour", 3_600_000],
+    ["minute", 60_000],
+    ["second", 1000],
+  ];
   const [unit, unitMs] = units.find(([, unitMs]) => ms >= unitMs && ms % unitMs === 0) ?? ["millisecond", 1];
   return new Intl.NumberFormat("en", { style: "unit", unit, unitDisplay: "long" }).format(ms / unitMs);
 }

@@ -19,21 +19,26 @@ import { refuseCall, type SchemaContent } from "./api.ts";
 import type { Config } from "./bodies.ts";
 import { DEFAULT_CONTEXT, splitSubject } from "./subjects.ts";
 
-const schemaEntry = entryType(0, "Schema", { context: string(), id: int32() }, {
-  guid: string(),
-  textHash: string(),
-  contractHash: string(),
-  uses: array(string()),
-  recordNames: array(string()),
-  /** JSON; empty once it is erased. */
-  content: bytes(),
-});
-const versionEntry = entryType(1, "Version", { subject: string(), version: int32() }, {
-  id: int32(),
-  isDeleted: bool(),
-  createdMs: int64(),
-  isImported: bool().tagged(0, 0),
-});
+const schemaEntry = entryType(
+  0,
+  "Schema",
+  { context: string(), id: int32() },
+  {
+    guid: string(),
+    textHash: string(),
+    contractHash: string(),
+    uses: array(string()),
+    recordNames: array(string()),
+    /** JSON; empty once it is erased. */
+    content: bytes(),
+  },
+);
+const versionEntry = entryType(
+  1,
+  "Version",
+  { subject: string(), version: int32() },
+  { id: int32(), isDeleted: bool(), createdMs: int64(), isImported: bool().tagged(0, 0) },
+);
 const settingsEntry = entryType(2, "Settings", { scope: string() }, { json: bytes() });
 /** The highest ID of a context, less the IDs that had been skipped by then. */
 const counterEntry = entryType(3, "Counter", { context: string() }, { count: int64() });

@@ -156,9 +156,13 @@ async function reinstall(world: World, guide: Guide): Promise<void> {
   assert.equal(left, "PersistentVolumeClaim Lease KafkaTopic");
   await kube.kubectl(["delete", "kaast", "greetings", "--timeout=20s"]);
   // A resource that was exported from Strimzi outlasts its deletion until a controller runs.
-  await applyResource(kube, "KafkaTopic", "stuck", { topicName: "greetings" }, {
-    finalizers: ["strimzi.io/topic-operator"],
-  });
+  await applyResource(
+    kube,
+    "KafkaTopic",
+    "stuck",
+    { topicName: "greetings" },
+    { finalizers: ["strimzi.io/topic-operator"] },
+  );
   await patchObject(kube, "kaast/stuck", { status });
   await kube.kubectl(["delete", "kaast", "stuck", "--wait=false"]);
 
@@ -377,12 +381,10 @@ async function scaleOutside({ kube }: World): Promise<void> {
     await change(kube, { logLevel: "info" });
     assert.notEqual(await kube.api.get(services, service(index)), null);
   };
-  const listeners = [{ name: "plain", port: 9092 }, {
-    name: "outside",
-    port: 9094,
-    type: "loadbalancer",
-    allowAnonymous: true,
-  }];
+  const listeners = [
+    { name: "plain", port: 9092 },
+    { name: "outside", port: 9094, type: "loadbalancer", allowAnonymous: true },
+  ];
   await podsAre(3);
   await change(kube, { replicas: 3, listeners });
   await patchObject(kube, `svc/${service("bootstrap")}`, {

@@ -33,10 +33,13 @@ export async function runBackup(
   acceptsLosses = false,
   onProgress?: Progress,
 ): Promise<BackupReport> {
-  return await runJob(client, runBackupRequest, runBackupResponse, { acceptsLosses }, {
-    subject: "backup",
-    onProgress,
-  }) as BackupReport;
+  return await runJob(
+    client,
+    runBackupRequest,
+    runBackupResponse,
+    { acceptsLosses },
+    { subject: "backup", onProgress },
+  ) as BackupReport;
 }
 
 /** @param backup an ID; null for the latest */

@@ -86,15 +86,18 @@ export function createLogger(options: LoggerOptions): RootLogger {
 }
 
 /** A logger that writes nothing, and so needs no timers for repetitions. */
-export const silentLogger: Logger = loggerOn({
-  format: "json",
-  clock: { wallMs: () => 0 },
-  write: () => {},
-  least: logLevels.indexOf("error"),
-  dropped: 0,
-  warnings: new Map(),
-  repeats: null,
-}, {});
+export const silentLogger: Logger = loggerOn(
+  {
+    format: "json",
+    clock: { wallMs: () => 0 },
+    write: () => {},
+    least: logLevels.indexOf("error"),
+    dropped: 0,
+    warnings: new Map(),
+    repeats: null,
+  },
+  {},
+);
 
 interface Sink extends Pick<LoggerOptions, "format" | "write"> {
   readonly clock: Pick<Clock, "wallMs">;

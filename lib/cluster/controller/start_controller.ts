@@ -283,17 +283,22 @@ function controllerHealth(
   const limitHits = new LimitHits(clock, logger);
   metricExport.add(() => limitHits.metrics(), () => certificates.metrics());
   metricExport.add(() => controllerMetrics(active.isActive(), active.assignment(), active.brokers));
-  const server = listener && serveHealth(listener.address, {
-    livez: () => ({ ok: true, reasons: [] }),
-    readyz: () => controllerIsReady(healthState()),
-    healthz: () => controllerIsHealthy(healthState()),
-    details: () => ({
-      controller: active.name,
-      active: active.isActive(),
-      assignmentVersion: active.assignment()?.assignmentVersion ?? null,
-      renewedMsAgo: Math.round(presence.lease.sinceRenewalMs()),
-    }),
-  }, { access: listener.access, metrics: () => metricExport.metrics(), reportLimit: limitHits.report });
+  const server = listener &&
+    serveHealth(
+      listener.address,
+      {
+        livez: () => ({ ok: true, reasons: [] }),
+        readyz: () => controllerIsReady(healthState()),
+        healthz: () => controllerIsHealthy(healthState()),
+        details: () => ({
+          controller: active.name,
+          active: active.isActive(),
+          assignmentVersion: active.assignment()?.assignmentVersion ?? null,
+          renewedMsAgo: Math.round(presence.lease.sinceRenewalMs()),
+        }),
+      },
+      { access: listener.access, metrics: () => metricExport.metrics(), reportLimit: limitHits.report },
+    );
   return {
     port: server?.port ?? null,
     stopping: () => isStopping = true,

@@ -153,10 +153,10 @@ export class Topics {
     this.#options = options;
     this.#written = new Barrier(options.clock);
     this.#removed = new Barrier(options.clock);
-    const overrides: TopicOverrides = new Map<TopicSettingName, SettingValue>([["cleanup.policy", ["compact"]], [
-      "compression.type",
-      "producer",
-    ]]);
+    const overrides: TopicOverrides = new Map<TopicSettingName, SettingValue>([
+      ["cleanup.policy", ["compact"]],
+      ["compression.type", "producer"],
+    ]);
     this.#offsetsTopic = this.#snapshotOf(
       { name: OFFSETS_TOPIC, topicId: OFFSETS_TOPIC_ID },
       GROUP_SHARD_COUNT,

@@ -71,11 +71,12 @@ export const departuresType = entryType(1001, "Departures", groupKey, {
   topics: array(struct({ topic: string(), leftAtMs: int64() })),
 });
 
-export const producerType = entryType(1002, "Producer", { producerId: int64() }, {
-  producerEpoch: int32(),
-  coordinatorEpoch: int32(),
-  changedAtMs: int64(),
-});
+export const producerType = entryType(
+  1002,
+  "Producer",
+  { producerId: int64() },
+  { producerEpoch: int32(), coordinatorEpoch: int32(), changedAtMs: int64() },
+);
 
 const classicMetadata = struct({ ...client, ...classic });
 

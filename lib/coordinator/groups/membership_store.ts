@@ -78,17 +78,22 @@ export function changeEntries(group: ManagedGroup, changes: GroupChanges): Journ
     entries.push(format.target.encode({ groupId, memberId }, { target: listPartitions(target) }));
   }
   for (const { memberId, current } of changes.currents) {
-    entries.push(format.current.encode({ groupId, memberId }, {
-      ...current,
-      state: states.indexOf(current.state),
-      assigned: listPartitions(current.assigned),
-      revoking: listPartitions(current.revoking),
-      assignedAt: Array.from(current.assignedAt, ([topicId, epochs]) => ({
-        topicId,
-        partitions: [...epochs.keys()],
-        epochs: [...epochs.values()],
-      })),
-    }));
+    entries.push(
+      format.current.encode(
+        { groupId, memberId },
+        {
+          ...current,
+          state: states.indexOf(current.state),
+          assigned: listPartitions(current.assigned),
+          revoking: listPartitions(current.revoking),
+          assignedAt: Array.from(current.assignedAt, ([topicId, epochs]) => ({
+            topicId,
+            partitions: [...epochs.keys()],
+            epochs: [...epochs.values()],
+          })),
+        },
+      ),
+    );
   }
   if (changes.group) entries.push(format.group.encode({ groupId }, group));
   return entries;

@@ -6,22 +6,27 @@ import { entryType } from "../../storage/journal/entry_type.ts";
 import type { JournalEntry } from "../../storage/journal/journal.ts";
 import { Transaction, type TransactionState, transactionStates } from "./transaction.ts";
 
-const transactionType = entryType(0, "Transaction", { transactionalId: string() }, {
-  state: int8(),
-  producerId: int64(),
-  producerEpoch: int32(),
-  previousProducerId: int64(),
-  nextProducerId: int64(),
-  lastProducerEpoch: int32(),
-  timeoutMs: int32(),
-  startedAtMs: int64(),
-  updatedAtMs: int64(),
-  topics: array(
-    struct({ topic: string(), partitions: array(int32()), topicId: uuid().default(ZERO_UUID).tagged(0, 0) }),
-  ),
-  endBumpedEpoch: bool(),
-  markerRetries: int32(),
-});
+const transactionType = entryType(
+  0,
+  "Transaction",
+  { transactionalId: string() },
+  {
+    state: int8(),
+    producerId: int64(),
+    producerEpoch: int32(),
+    previousProducerId: int64(),
+    nextProducerId: int64(),
+    lastProducerEpoch: int32(),
+    timeoutMs: int32(),
+    startedAtMs: int64(),
+    updatedAtMs: int64(),
+    topics: array(
+      struct({ topic: string(), partitions: array(int32()), topicId: uuid().default(ZERO_UUID).tagged(0, 0) }),
+    ),
+    endBumpedEpoch: bool(),
+    markerRetries: int32(),
+  },
+);
 
 /** On-disk state numbers. They must never change. */
 const stateNumbers: Readonly<Record<TransactionState, number>> = {

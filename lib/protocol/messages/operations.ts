@@ -6,10 +6,10 @@ const only = { versions: "0", flexible: "0+" } as const;
 const outcome = { errorCode: int16().default(0), errorMessage: string().nullable().default(null) };
 
 /** What one broker says of itself. It never waits for the volume. */
-export const describeHealthRequest = message({ name: "DescribeHealthRequest", apiKey: 902, type: "request", ...only }, {
-  includePartitions: bool().default(false),
-  includeMetrics: bool().default(false),
-});
+export const describeHealthRequest = message(
+  { name: "DescribeHealthRequest", apiKey: 902, type: "request", ...only },
+  { includePartitions: bool().default(false), includeMetrics: bool().default(false) },
+);
 
 export const describeHealthResponse = message({
   name: "DescribeHealthResponse",
@@ -31,29 +31,41 @@ export const describeHealthResponse = message({
   metrics: bytes(),
 });
 
-export const drainBrokerRequest = message({ name: "DrainBrokerRequest", apiKey: 903, type: "request", ...only }, {
-  nodeId: int32(),
-  /** `start`, `cancel` or `status`. */
-  action: string(),
-  /** 0 for the controller's default. */
-  partitionTimeoutMs: int64().default(0),
-});
+export const drainBrokerRequest = message(
+  { name: "DrainBrokerRequest", apiKey: 903, type: "request", ...only },
+  {
+    nodeId: int32(),
+    /** `start`, `cancel` or `status`. */
+    action: string(),
+    /** 0 for the controller's default. */
+    partitionTimeoutMs: int64().default(0),
+  },
+);
 
-export const drainBrokerResponse = message({ name: "DrainBrokerResponse", apiKey: 903, type: "response", ...only }, {
-  ...outcome,
-  /** A `DrainState`, as JSON. */
-  result: bytes(),
-});
+export const drainBrokerResponse = message(
+  { name: "DrainBrokerResponse", apiKey: 903, type: "response", ...only },
+  {
+    ...outcome,
+    /** A `DrainState`, as JSON. */
+    result: bytes(),
+  },
+);
 
-export const rebalanceRequest = message({ name: "RebalanceRequest", apiKey: 904, type: "request", ...only }, {
-  /** `count` or `load`; null keeps the policy. */
-  by: string().nullable().default(null),
-  release: bool().default(false),
-  dryRun: bool().default(false),
-});
+export const rebalanceRequest = message(
+  { name: "RebalanceRequest", apiKey: 904, type: "request", ...only },
+  {
+    /** `count` or `load`; null keeps the policy. */
+    by: string().nullable().default(null),
+    release: bool().default(false),
+    dryRun: bool().default(false),
+  },
+);
 
-export const rebalanceResponse = message({ name: "RebalanceResponse", apiKey: 904, type: "response", ...only }, {
-  ...outcome,
-  /** A `BalancePlan`, as JSON. */
-  result: bytes(),
-});
+export const rebalanceResponse = message(
+  { name: "RebalanceResponse", apiKey: 904, type: "response", ...only },
+  {
+    ...outcome,
+    /** A `BalancePlan`, as JSON. */
+    result: bytes(),
+  },
+);

@@ -24,10 +24,10 @@ function request<S extends Shape>(apiKey: number, name: string, shape: S) {
 
 function response<S extends Shape>(apiKey: number, name: string, shape: S) {
   const outcome = { errorCode: int16().default(0), errorMessage: string().nullable().default(null) };
-  return message({ name: `${name}Response`, apiKey, type: "response", versions: "0", flexible: "0+" }, {
-    ...outcome,
-    ...shape,
-  });
+  return message(
+    { name: `${name}Response`, apiKey, type: "response", versions: "0", flexible: "0+" },
+    { ...outcome, ...shape },
+  );
 }
 
 /** Long work continues after its response. The client chooses the id, so a repeated request starts nothing. */

@@ -13,16 +13,18 @@ const acls = array(struct({
   permissionType: int8(),
 }));
 
-export const tryAccessChangeRequest = message({ name: "TryAccessChangeRequest", type: "request", ...head }, {
-  added: acls,
-  removed: acls,
-  deletedUser: string().nullable().default(null),
-});
+export const tryAccessChangeRequest = message(
+  { name: "TryAccessChangeRequest", type: "request", ...head },
+  { added: acls, removed: acls, deletedUser: string().nullable().default(null) },
+);
 
-export const tryAccessChangeResponse = message({ name: "TryAccessChangeResponse", type: "response", ...head }, {
-  errorCode: int16().default(0),
-  errorMessage: string().nullable().default(null),
-  callerMayUndo: bool(),
-  /** If the caller could not: a user with a password who could, from the caller's address. */
-  otherAdministrator: string().nullable().default(null),
-});
+export const tryAccessChangeResponse = message(
+  { name: "TryAccessChangeResponse", type: "response", ...head },
+  {
+    errorCode: int16().default(0),
+    errorMessage: string().nullable().default(null),
+    callerMayUndo: bool(),
+    /** If the caller could not: a user with a password who could, from the caller's address. */
+    otherAdministrator: string().nullable().default(null),
+  },
+);

@@ -170,11 +170,11 @@ export class Authentication {
       );
     } catch (error) {
       if (!(error instanceof LoginFailure)) throw error;
-      audit.denied("authentication failed", { clientHost }, {
-        mechanism: "HTTP",
-        user: error.user ?? undefined,
-        reason: error.message,
-      });
+      audit.denied(
+        "authentication failed",
+        { clientHost },
+        { mechanism: "HTTP", user: error.user ?? undefined, reason: error.message },
+      );
       await sleep(clock, config.get("connection.failed.authentication.delay.ms"));
       return null;
     }

@@ -190,12 +190,16 @@ export async function writeLog(
   const files = [
     { path: `${folder}/${lastName}`, bytes: concatenate(batches) },
     manifestFile(folder, { epoch, highWatermark, logStartOffset, fingerprintEpoch: epoch, history, others: {} }),
-    snapshotFile(folder, { entries: () => producers, undecided }, {
-      offset: logEndOffset,
-      abortedIn: indexed.map(({ baseOffset }) => baseOffset),
-      abortedChecksums: indexed.map(({ abortedChecksum }) => abortedChecksum ?? null),
-      givenUp,
-    }),
+    snapshotFile(
+      folder,
+      { entries: () => producers, undecided },
+      {
+        offset: logEndOffset,
+        abortedIn: indexed.map(({ baseOffset }) => baseOffset),
+        abortedChecksums: indexed.map(({ abortedChecksum }) => abortedChecksum ?? null),
+        givenUp,
+      },
+    ),
     checkpointFile(folder, {
       segmentBase: logEndOffset,
       position: last.bytes,

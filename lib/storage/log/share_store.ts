@@ -34,12 +34,17 @@ export interface StoredShare {
   readonly runs: readonly StoredRun[];
 }
 
-const shareEntry = entryType(0, "Share", { groupId: string() }, {
-  /** The epoch of the leader that wrote this entry. */
-  leaderEpoch: int32(),
-  startOffset: int64(),
-  runs: array(struct({ endOffset: int64(), state: int8(), deliveryCount: int16(), retryAtMs: int64().tagged(0, 0) })),
-});
+const shareEntry = entryType(
+  0,
+  "Share",
+  { groupId: string() },
+  {
+    /** The epoch of the leader that wrote this entry. */
+    leaderEpoch: int32(),
+    startOffset: int64(),
+    runs: array(struct({ endOffset: int64(), state: int8(), deliveryCount: int16(), retryAtMs: int64().tagged(0, 0) })),
+  },
+);
 
 /** An empty file that distinguishes a lost journal from one that has never existed. */
 export const SHARE_WITNESS = `${SHARE_PREFIX}begun`;

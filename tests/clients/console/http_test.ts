@@ -162,11 +162,10 @@ Deno.test("The console's server", async (t) => {
   });
   await t.step("suggests a kcat command that writes the same value in sh, zsh and fish, or none", async () => {
     const text = `a\\'; echo RAN # "$(id)" \`id\` %s ü`;
-    await broker.write("orders", [{ key: "a key", value: text, partition: 0 }, {
-      key: text,
-      value: "echo",
-      partition: 0,
-    }]);
+    await broker.write("orders", [
+      { key: "a key", value: text, partition: 0 },
+      { key: text, value: "echo", partition: 0 },
+    ]);
     const [line, ofKey] = (await broker.search({ filter: "echo" })).messages.map((one) =>
       produceLine([], "orders", one)
     );

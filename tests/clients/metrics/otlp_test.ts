@@ -40,11 +40,10 @@ Deno.test("Metrics and spans reach a collector that was down at first", async ()
   await until(() => counted() !== undefined && collector.spans().length === 2, "an export");
   assert.equal(viewOf(fieldsAt(counted()!, 4)).getFloat64(0, true), 2);
   const { resource, item } = collector.metrics("kaas_request_duration_seconds").at(-1)!;
-  assert.deepEqual([resource["service.name"], resource["service.instance.id"], resource.team], [
-    "kaas",
-    "kaas-0",
-    "data",
-  ]);
+  assert.deepEqual(
+    [resource["service.name"], resource["service.instance.id"], resource.team],
+    ["kaas", "kaas-0", "data"],
+  );
   const counts = new BigUint64Array(Uint8Array.from(fieldsAt(item, 9, 1, 6)[0]).buffer);
   assert.equal(counts.reduce((sum, count) => sum + count), viewOf(fieldsAt(item, 9, 1, 4)).getBigUint64(0, true));
   const spans = collector.spans().map((span) => {

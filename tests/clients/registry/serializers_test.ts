@@ -40,15 +40,17 @@ const formats = {
   PROTOBUF: {
     name: "shop/city.proto",
     city: 'syntax = "proto3"; package shop; option go_package = "a/b"; message City { string name = 1; }',
-    order: (type: string, hasNote: boolean) =>
-      `syntax = "proto3"; package shop; import "shop/city.proto"; import "google/protobuf/timestamp.proto";
+    order: (
+      type: string,
+      hasNote: boolean,
+    ) => `syntax = "proto3"; package shop; import "shop/city.proto"; import "google/protobuf/timestamp.proto";
       message Other { oneof kind { int32 a = 2; } }
       message Events {
         map<string, google.protobuf.Timestamp> times = 1;
         message Before { string other = 1; }
         message Order { ${type.replace("boolean", "bool")} id = 1; City to = 2; ${
-        hasNote ? "optional string note = 3;" : ""
-      } }
+          hasNote ? "optional string note = 3;" : ""
+        } }
         message After { string other = 1; }
       }`,
   },

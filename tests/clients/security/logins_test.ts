@@ -181,9 +181,12 @@ async function reauthenticate(broker: SecuredBroker): Promise<void> {
   await writing.until(() => true);
   await broker.logged(/BRIEF.*SCRAM-SHA-512.*"again":true/);
   await java.stop(writing);
-  await own.call(describeUserScramCredentialsRequest, describeUserScramCredentialsResponse, { users: null }, {
-    timeoutMs: 30_000,
-  });
+  await own.call(
+    describeUserScramCredentialsRequest,
+    describeUserScramCredentialsResponse,
+    { users: null },
+    { timeoutMs: 30_000 },
+  );
   await broker.logged(/BRIEF.*PLAIN.*"again":true/);
 }
 

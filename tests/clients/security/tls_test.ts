@@ -170,11 +170,10 @@ securityTest("Encryption", async (pki, t) => {
   await t.step("versions and cipher suites can be limited", async () => {
     const connects = (listener: string, version: string) =>
       succeeds("openssl", "s_client", version, "-connect", broker.address(listener));
-    assert.deepEqual([connects("SSL", "-tls1_2"), connects("NEW", "-tls1_2"), connects("NEW", "-tls1_3")], [
-      true,
-      false,
-      true,
-    ]);
+    assert.deepEqual(
+      [connects("SSL", "-tls1_2"), connects("NEW", "-tls1_2"), connects("NEW", "-tls1_3")],
+      [true, false, true],
+    );
     assert.ok(!await getsIn(broker.connectTls("PICKY")));
   });
   await t.step("a renewed key store with a mismatched key is rejected, and the old one stays in use", async () => {

@@ -164,11 +164,10 @@ securityTest("TLS works with legacy and hardened settings, and common kinds of c
     }
   });
   await t.step("commands accept self-signed, CN-only and directly trusted server certificates", async () => {
-    assert.deepEqual([
-      await errorOf("OWN", "own.crt"),
-      await errorOf("NAMED", "ca.crt"),
-      await errorOf("RSA", "rsa.crt"),
-    ], ["", "", ""]);
+    assert.deepEqual(
+      [await errorOf("OWN", "own.crt"), await errorOf("NAMED", "ca.crt"), await errorOf("RSA", "rsa.crt")],
+      ["", "", ""],
+    );
   });
   await t.step("with host name verification disabled, commands trust no public CA", () => {
     const file = pki.write("any-host.properties", "ssl.endpoint.identification.algorithm=");

@@ -83,8 +83,11 @@ Deno.test("Applications move from a secured Kafka to kaas and back, and get each
         ${[Deno.execPath(), ...denoArguments()].map(shellWord).join(" ")} "$@"
       }
       ${
-      line.replace("kafka:9092", `127.0.0.1:${ends.port}`).replace("/data", "data").replace(/https:\S+/, "schemas.json")
-    }`;
+        line.replace("kafka:9092", `127.0.0.1:${ends.port}`).replace("/data", "data").replace(
+          /https:\S+/,
+          "schemas.json",
+        )
+      }`;
     const { code, stdout, stderr } = await new Deno.Command("bash", { args: ["-c", script], cwd: pki.folder }).output();
     const [out, err] = [stdout, stderr].map((bytes) => new TextDecoder().decode(bytes));
     assert.equal(code, expectedCode, `${line}\n${out}${err}`);

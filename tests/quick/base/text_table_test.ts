@@ -2,10 +2,11 @@ import assert from "node:assert/strict";
 import { sizeText, textTable } from "../../../lib/base/text_table.ts";
 
 Deno.test("A table's columns are as wide as their widest cells, and no line ends in blanks", () => {
-  const columns = [{ title: "name", align: "left" }, { title: "n", align: "right" }, {
-    title: "x",
-    align: "left",
-  }] as const;
+  const columns = [
+    { title: "name", align: "left" },
+    { title: "n", align: "right" },
+    { title: "x", align: "left" },
+  ] as const;
   assert.equal(
     textTable(columns, [["a", "100", ""], ["longer", "1", "y"]]),
     "name      n  x\na       100\nlonger    1  y\n",

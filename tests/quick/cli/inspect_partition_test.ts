@@ -28,10 +28,10 @@ Deno.test("inspect-partition accepts TOPIC/PARTITION or a folder, and exits with
     for (const command of commands) outs.push((await run(["admin", "inspect-partition", ...command, "--json"])).out);
     assert.deepEqual(outs.map((out) => JSON.parse(out).highWatermark), [4, 4, 4, 4]);
     const missing = await run(["admin", "inspect-partition", "orders/4", "--data", data]);
-    assert.deepEqual([missing.code, missing.err], [
-      1,
-      `kaas admin inspect-partition: no partition at ${data}/orders/4\n`,
-    ]);
+    assert.deepEqual(
+      [missing.code, missing.err],
+      [1, `kaas admin inspect-partition: no partition at ${data}/orders/4\n`],
+    );
   });
 });
 

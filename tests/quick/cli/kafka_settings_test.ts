@@ -98,13 +98,16 @@ Deno.test("A misspelled property is reported with its line, and all wrong values
 });
 
 Deno.test("KAAS_* overrides KAFKA_*, which overrides server.properties, then the image's defaults", async () => {
-  const settings = await inImage({
-    KAAS_NUM_PARTITIONS: "2",
-    KAFKA_NUM_PARTITIONS: "3",
-    KAFKA_LOG_ROLL_MS: "5",
-    KAFKA_NUM_IO_THREADS: "1",
-    KAFKA_HEAP_OPTS: "-Xmx1g",
-  }, { "/mnt/shared/config/server.properties": "log.roll.ms=6\nlog.dir=/logs" });
+  const settings = await inImage(
+    {
+      KAAS_NUM_PARTITIONS: "2",
+      KAFKA_NUM_PARTITIONS: "3",
+      KAFKA_LOG_ROLL_MS: "5",
+      KAFKA_NUM_IO_THREADS: "1",
+      KAFKA_HEAP_OPTS: "-Xmx1g",
+    },
+    { "/mnt/shared/config/server.properties": "log.roll.ms=6\nlog.dir=/logs" },
+  );
   const { config, dataFolder, kafkaVariables } = settings;
   assert.deepEqual([config.get("num.partitions"), config.get("log.roll.ms"), dataFolder], [2, 5, "/logs"]);
   assert.deepEqual(kafkaVariables, {
@@ -278,11 +281,10 @@ Deno.test("Settings that Kafka has renamed are obeyed", async () => {
   const { config, ignored } = await fromFile(
     "log.message.timestamp.difference.max.ms=5\ndelegation.token.master.key=k",
   );
-  assert.deepEqual([
-    config.get("log.message.timestamp.before.max.ms"),
-    config.get("delegation.token.secret.key"),
-    ignored,
-  ], [5, "k", []]);
+  assert.deepEqual(
+    [config.get("log.message.timestamp.before.max.ms"), config.get("delegation.token.secret.key"), ignored],
+    [5, "k", []],
+  );
 });
 
 Deno.test("The image finds Bitnami's key stores, passwords and data folder, and defaults to mutual TLS", async () => {
@@ -301,10 +303,10 @@ Deno.test("The image finds Bitnami's key stores, passwords and data folder, and 
   };
   const { config, ignored, dataFolder } = await inImage(environment, files, ["/bitnami"]);
   assert.deepEqual([ignored, dataFolder], [[], "/bitnami/kafka/data"]);
-  assert.deepEqual([config.get("ssl.keystore.location"), config.get("ssl.truststore.password")], [
-    `${certs}/kafka.keystore.jks`,
-    "secret",
-  ]);
+  assert.deepEqual(
+    [config.get("ssl.keystore.location"), config.get("ssl.truststore.password")],
+    [`${certs}/kafka.keystore.jks`, "secret"],
+  );
   assert.equal(jaasOptions(config.get("sasl.users")!).get("user_root"), 'a"b');
   const asked = async (more: Texts) =>
     listenerSecurities((await inImage({ ...environment, ...more }, files)).config).map((one) => one.clientAuth).join();
@@ -348,9 +350,11 @@ Deno.test("An unresolved placeholder in a JAAS password fails startup", async ()
     assert.match((await problemsOf(fromFile(text, { PW: "x" }))).join(), problem);
   }
   await problemsOf(
-    gather({}, { KAFKA_OPTS: "-Djava.security.auth.login.config=/j" }, {
-      "/j": 'KafkaServer { a.PlainLoginModule required user_a="${pw}"; };',
-    }),
+    gather(
+      {},
+      { KAFKA_OPTS: "-Djava.security.auth.login.config=/j" },
+      { "/j": 'KafkaServer { a.PlainLoginModule required user_a="${pw}"; };' },
+    ),
   );
 });
 

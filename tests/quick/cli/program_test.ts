@@ -7,10 +7,14 @@ Deno.test("--version prints the package version, and exits with 0", async () => 
 });
 
 Deno.test("--help prints a command's usage on stdout, and exits with 0", async () => {
-  const commands = [[], ["broker"], ["controller"], ["admin"], ["admin", "inspect-partition"], [
-    "admin",
-    "dump-segment",
-  ]];
+  const commands = [
+    [],
+    ["broker"],
+    ["controller"],
+    ["admin"],
+    ["admin", "inspect-partition"],
+    ["admin", "dump-segment"],
+  ];
   commands.push(["admin", "check-volume"]);
   for (const command of commands) {
     const { code, out, err } = await run([...command, "--help"]);

@@ -44,11 +44,10 @@ Deno.test("fitToMemory lowers defaults under a small limit, never raises them, a
   for (const name of ["client.memory.max.bytes", "socket.request.max.bytes"] as const) {
     assert.equal(large.get(name), config.get(name));
   }
-  assert.deepEqual([bufferSizes(large), bufferSizes(config), maxGarbageBytes(config)], [
-    FULL_SIZES,
-    FULL_SIZES,
-    Infinity,
-  ]);
+  assert.deepEqual(
+    [bufferSizes(large), bufferSizes(config), maxGarbageBytes(config)],
+    [FULL_SIZES, FULL_SIZES, Infinity],
+  );
 });
 
 Deno.test("The buffers of a restore or a standby are sized by the container's memory limit", () => {

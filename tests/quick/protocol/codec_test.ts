@@ -211,9 +211,10 @@ Deno.test("decode() rejects strings over 32,767 bytes and varints over 32 bits",
 });
 
 Deno.test("decode() rejects a tagged field whose declared size is wrong", () => {
-  const tagged = schema.message({ name: "Tagged", apiKey: -1, type: "data", versions: "1", flexible: "1+" }, {
-    number: schema.int32().default(7).tagged(5, 1),
-  });
+  const tagged = schema.message(
+    { name: "Tagged", apiKey: -1, type: "data", versions: "1", flexible: "1+" },
+    { number: schema.int32().default(7).tagged(5, 1) },
+  );
   assert.deepEqual(decode(tagged, 1, new Uint8Array([0])), { number: 7 });
   assert.deepEqual(decode(tagged, 1, new Uint8Array([1, 5, 4, 0, 0, 0, 9])), { number: 9 });
   assert.throws(() => decode(tagged, 1, new Uint8Array([1, 5, 5, 0, 0, 0, 9, 0])), /does not match its length/);
@@ -221,10 +222,10 @@ Deno.test("decode() rejects a tagged field whose declared size is wrong", () => 
 });
 
 Deno.test("A 64-bit number beyond 2⁵³ reads as ±2⁵³, and exactly where the schema says so", () => {
-  const both = schema.message({ name: "Both", apiKey: -1, type: "data", versions: "0", flexible: "none" }, {
-    safe: schema.int64(),
-    exact: schema.int64Exact(),
-  });
+  const both = schema.message(
+    { name: "Both", apiKey: -1, type: "data", versions: "0", flexible: "none" },
+    { safe: schema.int64(), exact: schema.int64Exact() },
+  );
   const bytes = new Uint8Array(16);
   const view = new DataView(bytes.buffer);
   for (const value of [2n ** 63n - 1n, -(2n ** 63n), 2n ** 53n, 2n ** 53n - 1n, -(2n ** 53n), 1n - 2n ** 53n, -1n]) {
@@ -277,10 +278,10 @@ Deno.test("encode() and decode() throw AssertionError for a version that the mes
 });
 
 Deno.test("decode() returns records as a view into the frame, and other bytes as a copy", () => {
-  const both = schema.message({ name: "Both", apiKey: -1, type: "data", versions: "0", flexible: "none" }, {
-    records: schema.records(),
-    bytes: schema.bytes(),
-  });
+  const both = schema.message(
+    { name: "Both", apiKey: -1, type: "data", versions: "0", flexible: "none" },
+    { records: schema.records(), bytes: schema.bytes() },
+  );
   const frame = new Uint8Array([0, 0, 0, 1, 11, 0, 0, 0, 1, 22]);
   const value = decode(both, 0, frame);
   frame.fill(0);

@@ -26,13 +26,7 @@ Deno.test("The response to an unknown ApiVersions version is 16 bytes of v0 with
   // Whatever the body of version 99 is, the header can be read up to the client id.
   const request = golden("0012 0063 0000002a 0003 'new' deadbeef");
   const header = parseRequestHeader(request, () => 1);
-  assert.deepEqual({ ...header }, {
-    apiKey: 18,
-    apiVersion: 99,
-    correlationId: 42,
-    clientId: "new",
-    bodyOffset: 13,
-  });
+  assert.deepEqual({ ...header }, { apiKey: 18, apiVersion: 99, correlationId: 42, clientId: "new", bodyOffset: 13 });
   const writer = new Writer();
   writer.beginFrame();
   writeResponseHeader(writer, header.correlationId, responseHeaderVersion(apiVersionsResponse, 0));

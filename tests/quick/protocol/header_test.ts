@@ -29,13 +29,10 @@ Deno.test("Null, empty, long and non-ASCII client IDs round-trip through request
         assert.deepEqual([apiKey, apiVersion], [3, 9]);
         return headerVersion;
       });
-      assert.deepEqual({ ...header }, {
-        apiKey: 3,
-        apiVersion: 9,
-        correlationId: -5,
-        clientId,
-        bodyOffset: bytes.length,
-      });
+      assert.deepEqual(
+        { ...header },
+        { apiKey: 3, apiVersion: 9, correlationId: -5, clientId, bodyOffset: bytes.length },
+      );
     }
   }
 });

@@ -53,10 +53,10 @@ Deno.test("defaultOf returns Kafka's implicit default for a field that declares 
 });
 
 Deno.test("ValueOf requires every field of a schema, and InputOf only those without a default", () => {
-  const sample = message({ name: "Sample", apiKey: 1, type: "request", versions: "0", flexible: "none" }, {
-    name: string().nullable(),
-    items: array(struct({ number: int32().default(3) })),
-  });
+  const sample = message(
+    { name: "Sample", apiKey: 1, type: "request", versions: "0", flexible: "none" },
+    { name: string().nullable(), items: array(struct({ number: int32().default(3) })) },
+  );
   const value: ValueOf<typeof sample> = { name: null, items: [{ number: 1 }] };
   const input: schema.InputOf<typeof sample> = { name: "a", items: [{}] };
   // @ts-expect-error a value has every field

@@ -49,13 +49,14 @@ Deno.test("A JSON Schema is compatible if it accepts all that the writer accepts
     [{ oneOf: [open({ a: STRING })] }, { oneOf: [open({ a: STRING }), open({ b: STRING })] }, /several branches/],
     [{ enum: ["a"] }, { enum: ["b", "a"] }],
     [{ enum: ["b", "a"] }, { enum: ["a"] }, /refuses "b"/],
-    [{ pattern: "(?i)a", "connect.index": 0, maxLength: 1 }, {
-      pattern: "(?i)a",
-      $schema: "https://json-schema.org/draft-07/schema",
-    }],
-    [{ $schema: "http://json-schema.org/draft-04/schema#", minimum: 1, exclusiveMinimum: true }, {
-      exclusiveMinimum: 1,
-    }],
+    [
+      { pattern: "(?i)a", "connect.index": 0, maxLength: 1 },
+      { pattern: "(?i)a", $schema: "https://json-schema.org/draft-07/schema" },
+    ],
+    [
+      { $schema: "http://json-schema.org/draft-04/schema#", minimum: 1, exclusiveMinimum: true },
+      { exclusiveMinimum: 1 },
+    ],
     [{ pattern: "^[A-Z]{2}\\-\\d$", enum: ["AB-1"] }, { pattern: "^[A-Z]{2}\\-\\d$", enum: ["AB-1", "AB-2"] }],
     [open({ "a:b": STRING }), open({}, { patternProperties: { "^a\\:": STRING } }), /^#\/\^a:/],
     [conditional(closed({})), conditional(closed({ a: STRING }))],
@@ -71,11 +72,14 @@ Deno.test("A JSON Schema is compatible if it accepts all that the writer accepts
     ['{"enum":[9007199254740993]}', '{"enum":[9007199254740992,9007199254740993]}'],
     ['{"minimum":-9223372036854775808}', '{"minimum":-9223372036854775807}', /minimum/],
     ['{"minimum":-9223372036854775807}', '{"minimum":-9223372036854775808}'],
-    [{ items: [STRING] }, {
-      $schema: "https://json-schema.org/draft/2020-12/schema",
-      prefixItems: [{ $ref: "#s" }],
-      $defs: { s: { $anchor: "s", ...STRING } },
-    }],
+    [
+      { items: [STRING] },
+      {
+        $schema: "https://json-schema.org/draft/2020-12/schema",
+        prefixItems: [{ $ref: "#s" }],
+        $defs: { s: { $anchor: "s", ...STRING } },
+      },
+    ],
   ]);
 });
 
@@ -172,16 +176,18 @@ Deno.test("Avro, JSON and Protobuf encoders reject values that they cannot repre
     bytes b = 11; google.protobuf.Duration d = 12;`)
   }
     ${
-    ["wrappers", "struct", "timestamp", "any", "duration"].map((name) => `import "google/protobuf/${name}.proto";`)
-      .join("")
-  }`;
+      ["wrappers", "struct", "timestamp", "any", "duration"].map((name) => `import "google/protobuf/${name}.proto";`)
+        .join("")
+    }`;
   const ODD = "9007199254740993";
   // Each case has a schema, the values that it keeps, and those that it refuses.
   const cases: [SchemaType, unknown, string[], string[]][] = [
-    ["AVRO", logical("bytes", "decimal", { precision: 4, scale: 2 }), ['"-99.99"', '"0.01"'], [
-      '"100.00"',
-      "123456789.12",
-    ]],
+    [
+      "AVRO",
+      logical("bytes", "decimal", { precision: 4, scale: 2 }),
+      ['"-99.99"', '"0.01"'],
+      ['"100.00"', "123456789.12"],
+    ],
     ["AVRO", logical("string", "uuid"), ['"123e4567-e89b-12d3-a456-426614174000"'], ['"nope"']],
     ["AVRO", logical("int", "time-millis"), ["86399999"], ["86400000", "-1"]],
     ["AVRO", '"float"', ["0.1", "16777216", '"NaN"'], ["1e300", "1e-300", "16777217", '"0x10"']],

@@ -198,9 +198,12 @@ registryTest("Metadata and rules are inherited, merged with the config's, and af
   await rest.refuses(40901, "POST /subjects/s/versions", submitted('"int"'));
   await rest.register("s", '"int"', { metadata: { properties: { major: "2" } } });
   const found = await rest.ok("GET /subjects/s/metadata?key=major&value=1");
-  assert.deepEqual([found.version, found.ruleSet, found.metadata], [2, ruleSet, {
-    properties: { major: "1", team: "x", site: "y" },
-  }]);
+  assert.deepEqual(
+    [found.version, found.ruleSet, found.metadata],
+    [2, ruleSet, {
+      properties: { major: "1", team: "x", site: "y" },
+    }],
+  );
   const changed = await rest.ok("POST /subjects/s/versions", { ruleSet: {} });
   assert.deepEqual([changed.version, changed.schema, changed.ruleSet], [4, '"int"', {}]);
 });
@@ -322,9 +325,11 @@ registryTest("The registry rejects unsupported parameters, tags and configs, and
   await rest.refuses(400, "POST /subjects/s/versions?format=ignore_extensions", message);
   await rest.refuses(400, "POST /subjects/s/versions?force=true", submitted(FIRST));
   for (
-    const more of [{ schemaTagsToAdd: [{ tags: ["PII"] }] }, { schemaTagsToRemove: [{}] }, {
-      propagateSchemaTags: true,
-    }]
+    const more of [
+      { schemaTagsToAdd: [{ tags: ["PII"] }] },
+      { schemaTagsToRemove: [{}] },
+      { propagateSchemaTags: true },
+    ]
   ) {
     await rest.refuses(42201, "POST /subjects/s/versions", submitted(FIRST, more), /tags/);
   }
@@ -333,9 +338,11 @@ registryTest("The registry rejects unsupported parameters, tags and configs, and
   }
   const rule = (mode: string) => ({ name: "a", mode });
   for (
-    const ruleSet of [{ migrationRules: [rule("READ")] }, { domainRules: [rule("UPGRADE")] }, {
-      domainRules: [rule("READ"), rule("WRITE")],
-    }]
+    const ruleSet of [
+      { migrationRules: [rule("READ")] },
+      { domainRules: [rule("UPGRADE")] },
+      { domainRules: [rule("READ"), rule("WRITE")] },
+    ]
   ) {
     await rest.refuses(42210, "POST /subjects/s/versions", submitted(FIRST, { ruleSet }));
     await rest.refuses(42210, "PUT /config", { defaultRuleSet: ruleSet });

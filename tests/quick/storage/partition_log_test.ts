@@ -421,9 +421,7 @@ storageTest(
 storageTest("The process holds no descriptor of a partition that it relinquished or abandoned", async (bench) => {
   const open = () => openBelow(bench.folder);
   for (const [epoch, ending] of [[1, "relinquish"], [2, "abandon"]] as const) {
-    const log = await bench.takeOver(epoch, { segmentBytes: 1_000 }, {
-      resources: createResources({ tailBytes: 0 }),
-    });
+    const log = await bench.takeOver(epoch, { segmentBytes: 1_000 }, { resources: createResources({ tailBytes: 0 }) });
     for (let i = 0; i < 6; i++) await produce(log, batchOfBytes(400));
     await offsetsOf(log);
     assert.ok(open().length > 1);

@@ -67,9 +67,12 @@ Deno.test("kaas admin transactions lists, describes, and aborts by transactional
     assert.deepEqual(await json("list", "--longer-than", "3600"), []);
     assert.equal((await json("list", "--id-pattern", "pay.*")).length, 1);
     const [described] = await json("describe", ID);
-    assert.deepEqual([described.state, described.timeoutMs, described.partitions], ["Ongoing", 60_000, [
-      { topic: "payments", partition: 0 },
-    ]]);
+    assert.deepEqual(
+      [described.state, described.timeoutMs, described.partitions],
+      ["Ongoing", 60_000, [
+        { topic: "payments", partition: 0 },
+      ]],
+    );
     assert.match(
       await says("describe", ID),
       /^payments-1: Ongoing since .*Z, producer \d+ in epoch \d+, timeout 60 s\n/,

@@ -54,11 +54,11 @@ Deno.test("Without an authorizer, every version of the ACL APIs answers SECURITY
 securedTest("A partly authorized request takes effect only for its authorized topics", {}, async ({ wire, as }) => {
   const admin = await as();
   const alice = await as("alice");
-  await admin.grant({ operation: "All" }, { name: "*", operation: "Describe" }, {
-    type: "group",
-    name: "g",
-    operation: "All",
-  });
+  await admin.grant(
+    { operation: "All" },
+    { name: "*", operation: "Describe" },
+    { type: "group", name: "g", operation: "All" },
+  );
   await admin.grant({ name: "new", operation: "Create" });
   const both = (fields: object) => ["u", "t"].map((name) => ({ name, ...fields }));
   await alice.call("Produce", {

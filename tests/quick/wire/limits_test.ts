@@ -39,11 +39,10 @@ Deno.test("When a client reaches a memory limit or a quota", async (t) => {
   };
   const { logged, logger } = loggedLines();
   const threadModule = new URL("../../support/processes/thread.ts", import.meta.url).href;
-  await using wire = await WireBroker.start({ "offset.metadata.max.bytes": 30_000 }, {
-    instruments,
-    logger,
-    threadModule,
-  });
+  await using wire = await WireBroker.start(
+    { "offset.metadata.max.bytes": 30_000 },
+    { instruments, logger, threadModule },
+  );
   const { responses, requests, decompression } = broker.memory;
   const client = new LooseClient(wire.client);
   const isReported = (setting: string) => logged.some((line) => line.setting === setting && line.client === CLIENT);

@@ -128,11 +128,10 @@ Deno.test("ListOffsets returns no offset below the log start offset, even if tha
     assert.equal((await wire.listOffset("t", Place.maxTimestamp)).offset, 0);
     await wire.deleteRecords("t", 2);
     const find = async (timestamp: number) => (await wire.listOffset("t", timestamp)).offset;
-    assert.deepEqual([await find(Place.earliest), await find(Place.earliestLocal), await find(Place.latest)], [
-      2,
-      2,
-      4,
-    ]);
+    assert.deepEqual(
+      [await find(Place.earliest), await find(Place.earliestLocal), await find(Place.latest)],
+      [2, 2, 4],
+    );
     assert.deepEqual([await find(TIME), await find(TIME + 250), await find(TIME + 400)], [2, 3, -1]);
     assert.equal(await find(Place.maxTimestamp), 3);
   });

@@ -204,10 +204,12 @@ Deno.test("A Produce error in one partition does not affect the request's other 
       topicData: [{
         name: "t",
         topicId: ZERO_UUID,
-        partitionData: [{ index: 0, records: good() }, { index: 1, records: bad }, { index: 2, records: good() }, {
-          index: 3,
-          records: good(),
-        }],
+        partitionData: [
+          { index: 0, records: good() },
+          { index: 1, records: bad },
+          { index: 2, records: good() },
+          { index: 3, records: good() },
+        ],
       }],
     });
     assert.deepEqual(

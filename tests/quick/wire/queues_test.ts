@@ -142,11 +142,10 @@ Deno.test("Redrives send each letter once, however its original comes and goes b
   await wire.opened("t");
   assert.equal(await redrive(), "b");
   await wire.deleteRecords("t", 4);
-  assert.deepEqual([await redrive(), await redrive(" --trust-copies"), await redrive(" --trust-copies")], [
-    "",
-    "a",
-    "",
-  ]);
+  assert.deepEqual(
+    [await redrive(), await redrive(" --trust-copies"), await redrive(" --trust-copies")],
+    ["", "a", ""],
+  );
 });
 
 Deno.test("A disconnect releases a share consumer's locks, and consumer_byte_rate throttles ShareFetch", async () => {

@@ -234,9 +234,11 @@ Deno.test("A topic with schema validation takes only records that name a schema 
   const headersOf = (
     hex: string,
   ) => [{ key: "__value_schema_id", value: Uint8Array.fromHex(hex) }, { key: "a", value: null }];
-  const good = [{ key: "k", value: named(1) }, { value: "", headers: headersOf(`01${guid.replaceAll("-", "")}`) }, {
-    value: null,
-  }];
+  const good = [
+    { key: "k", value: named(1) },
+    { value: "", headers: headersOf(`01${guid.replaceAll("-", "")}`) },
+    { value: null },
+  ];
   await produce("t", good);
   for (const value of ["", "plain text", named(1).subarray(0, 4)]) {
     await produce("t", [...good, { value }], /^3,.*no schema ID/);

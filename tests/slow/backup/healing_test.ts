@@ -358,9 +358,10 @@ backupTest(
       if (to.includes("/backups/")) await beforePublishing();
       await realDisk.rename(from, to);
     }
-    await using wire = await WireBroker.start({ ...onRequest, "backup.url": store.url }, {
-      disk: { ...realDisk, rename },
-    });
+    await using wire = await WireBroker.start(
+      { ...onRequest, "backup.url": store.url },
+      { disk: { ...realDisk, rename } },
+    );
     await wire.createTopic("t", small);
     await write(wire, "t", "abc", VALUE_BYTES);
     await wire.restart();

@@ -80,9 +80,12 @@ Deno.test("An idle cluster uploads nothing, and backups skip unchanged partition
   assert.deepEqual(site.faults.linked.map(folderOf), [`${site.data}/t/0`]);
   const copy = await sites.restored();
   await copy.opened("t", 49);
-  assert.deepEqual([await textOf(copy), fetchedValues((await copy.fetch("t", 0, { partition: 49 })).records)], ["ab", [
-    "a",
-  ]]);
+  assert.deepEqual(
+    [await textOf(copy), fetchedValues((await copy.fetch("t", 0, { partition: 49 })).records)],
+    ["ab", [
+      "a",
+    ]],
+  );
 });
 
 Deno.test("During an object store outage, Produce fails only past backup.max.lag.ms, and backups catch up later", async () => {

@@ -94,9 +94,10 @@ Deno.test("health reports an overdue first backup, and a clock jump neither expi
   using store = temporaryFolder();
   let aheadMs = 0;
   const clock = { ...steadyClock, wallMs: () => Date.now() + aheadMs };
-  await using wire = await WireBroker.start({ "backup.url": `${store.url}/mount`, "backup.interval.ms": 1000 }, {
-    clock,
-  });
+  await using wire = await WireBroker.start(
+    { "backup.url": `${store.url}/mount`, "backup.interval.ms": 1000 },
+    { clock },
+  );
   const setClock = (ms: number) => wire.restart(() => Promise.resolve(void (aheadMs = ms)));
   await assertRefused(/backup/, "backup status", wire);
   await setClock(HOUR_MS);
@@ -275,15 +276,18 @@ Deno.test(
       }
       await realDisk.rename(from, to);
     }
-    await using wire = await WireBroker.start({
-      ...onRequest,
-      "log.dir": volume.folder,
-      "log.dir.reserve.bytes": 8 << 20,
-      "log.retention.check.interval.ms": 20,
-      "broker.session.timeout.ms": 600_000,
-      "backup.url": store.url,
-      "backup.request.timeout.ms": 600_000,
-    }, { disk: { ...realDisk, rename } });
+    await using wire = await WireBroker.start(
+      {
+        ...onRequest,
+        "log.dir": volume.folder,
+        "log.dir.reserve.bytes": 8 << 20,
+        "log.retention.check.interval.ms": 20,
+        "broker.session.timeout.ms": 600_000,
+        "backup.url": store.url,
+        "backup.request.timeout.ms": 600_000,
+      },
+      { disk: { ...realDisk, rename } },
+    );
     await wire.createTopic("t", { "segment.bytes": "2100000", "retention.bytes": "70000000" });
     await write(wire, "t", "x".repeat(70), 1e6);
     const running = tryAdmin("backup run", wire);

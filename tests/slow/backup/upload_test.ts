@@ -28,11 +28,10 @@ function setUp(folder: { path: string; url: string }, bytes: number, sizes = FUL
   const content = new Uint8Array(Uint32Array.from({ length: bytes / 4 }, (_, i) => i).buffer);
   Deno.writeFileSync(`${folder.path}/segment`, content);
   const clusterFolder = temporaryFolder({ dir: folder.path }).path;
-  const stores = new StoreWork({ disk, clock: systemClock, random }, {
-    environment: {},
-    timeoutMs: 60_000,
-    sizes: sizes.stores,
-  });
+  const stores = new StoreWork(
+    { disk, clock: systemClock, random },
+    { environment: {}, timeoutMs: 60_000, sizes: sizes.stores },
+  );
   async function upload(
     logBytes: number,
     { previous, sweptMs = 0 }: { previous?: FoundBackup; sweptMs?: number } = {},

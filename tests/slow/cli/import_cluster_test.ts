@@ -48,9 +48,11 @@ importTest("import-kafka adds topics to a running cluster, with group offsets, c
   await write(target, "own", "o");
   await source.createTopic("plain", { "segment.bytes": "200000" }, 2);
   for (const compression of [0, 1, 2, 3, 4] as const) {
-    await source.append("plain", { compression, records: [{ value: "a" }, { key: "k", value: "b" }] }, {
-      partition: 1,
-    });
+    await source.append(
+      "plain",
+      { compression, records: [{ value: "a" }, { key: "k", value: "b" }] },
+      { partition: 1 },
+    );
   }
   await write(source, "plain", "abcdefghijklmnop", 30_000);
   await source.deleteRecords("plain", 7);

@@ -55,10 +55,11 @@ Deno.test("The cluster is degraded while its controller cannot connect to a brok
 });
 
 for (
-  const [kind, fault] of [["An embedded", "read-only"], ["A dedicated", "read-only"], [
-    "A dedicated",
-    "hang writes",
-  ]] as const
+  const [kind, fault] of [
+    ["An embedded", "read-only"],
+    ["A dedicated", "read-only"],
+    ["A dedicated", "hang writes"],
+  ] as const
 ) {
   troubleTest(
     `${kind} controller that cannot write the assignment fails the health checks (${fault})`,

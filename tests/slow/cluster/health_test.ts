@@ -30,9 +30,12 @@ Deno.test({
       const port = healthPortOf(second);
       await until(async () => (await statuses(port)).every((status) => status === 200), "all to be well");
       const health = JSON.parse((await ask(port, "/healthz"))!.text);
-      assert.deepEqual([health.nodeId, health.session.valid, health.partitions], [1, true, {
-        leading: 2,
-      }]);
+      assert.deepEqual(
+        [health.nodeId, health.session.valid, health.partitions],
+        [1, true, {
+          leading: 2,
+        }],
+      );
 
       const data = ["--data", cluster.dataFolder];
       const stated = await admin(["partitions", "orders", "--states", ...data]);

@@ -44,9 +44,9 @@ Deno.test("A restarted broker leads again after a preferred election or kaas reb
     const { replicaElectionResults } = await client.call(electLeadersRequest, electLeadersResponse, 2, election);
     const { partitionResult } = replicaElectionResults.find(({ topic }) => topic === "free")!;
     assert.equal(partitionResult.filter(({ errorCode }) => errorCode === ErrorCode.NONE).length, 2);
-    assert.deepEqual([await leadersOf("free"), await leadersOf("__consumer_offsets")], [
-      "0011",
-      topicPartitions ? "000000" : "000111",
-    ]);
+    assert.deepEqual(
+      [await leadersOf("free"), await leadersOf("__consumer_offsets")],
+      ["0011", topicPartitions ? "000000" : "000111"],
+    );
   }
 });

@@ -40,13 +40,16 @@ Deno.test("A created, expanded or recreated topic has leaders and is known to ev
 
 Deno.test("A dedicated controller does not recreate a topic while a broker still serves the former one", async () => {
   let served!: Topics;
-  await using wire = await WireBroker.start({}, {
-    instruments: {
-      coordinatorClock: steadyClock,
-      wrap: (handler) => handler,
-      attach: (all) => served = all.broker.topics,
+  await using wire = await WireBroker.start(
+    {},
+    {
+      instruments: {
+        coordinatorClock: steadyClock,
+        wrap: (handler) => handler,
+        attach: (all) => served = all.broker.topics,
+      },
     },
-  });
+  );
   const formerId = await wire.createTopic("orders");
   const active = Promise.withResolvers<ActiveController>();
   const controller = await startController(BrokerConfig.of({ "log.dir": wire.folder }), silentLogger, {

@@ -130,11 +130,14 @@ clusterTest("Reassignments in a large cluster survive a controller crash", { bro
     until(async () => {
       const leader = await cluster.leaderOf("moved", 0);
       const target = brokers.find((one) => one !== leader)!;
-      await onWire(leader, ({ client }) =>
-        client.call(alterPartitionReassignmentsRequest, alterPartitionReassignmentsResponse, 0, {
-          timeoutMs: 5000,
-          topics: [{ name: "moved", partitions: [{ partitionIndex: 0, replicas: [brokers.indexOf(target)] }] }],
-        }));
+      await onWire(
+        leader,
+        ({ client }) =>
+          client.call(alterPartitionReassignmentsRequest, alterPartitionReassignmentsResponse, 0, {
+            timeoutMs: 5000,
+            topics: [{ name: "moved", partitions: [{ partitionIndex: 0, replicas: [brokers.indexOf(target)] }] }],
+          }),
+      );
       await cluster.spread("moved", [target]);
       await load.progress();
       return (await readAssignment(dataFolder))!.assignmentVersion > read("assignment.json").assignmentVersion;

@@ -347,10 +347,10 @@ Deno.test(
           ...times(10_000, (at) => ({ principal: `User:${userOf(at)}`, name: `team-${team}.events-${at}` })),
         );
         const entries = times(10_000, (at) => ({
-          entity: [{ entityType: "user", entityName: userOf(at) }, {
-            entityType: "client-id",
-            entityName: `task-${at}`,
-          }],
+          entity: [
+            { entityType: "user", entityName: userOf(at) },
+            { entityType: "client-id", entityName: `task-${at}` },
+          ],
           ops: [{ key: "producer_byte_rate", value: 1e6 }],
         }));
         assert.equal((await admin.call("AlterClientQuotas", { entries })).entries[0].errorCode, 0);

@@ -69,10 +69,10 @@ Deno.test("kaas clients names the flooder, its throttling, and only the topics t
     assert.match(await adminText("clients", wire), /^USER.*\nANONYMOUS +flooder\\u001b\[2J .* hot\n/);
 
     const ofCalm = await eventually("clients --topic calm", wire, (all) => all.at(0)?.bytesOutPerSecond > 0);
-    assert.deepEqual(ofCalm.map((one) => [one.clientId, one.bytesInPerSecond > 0]), [["reader", false], [
-      "cron",
-      true,
-    ]]);
+    assert.deepEqual(ofCalm.map((one) => [one.clientId, one.bytesInPerSecond > 0]), [
+      ["reader", false],
+      ["cron", true],
+    ]);
 
     const [{ partitions }] = await admin("topics describe hot", wire);
     assert.deepEqual(partitions.map((one) => [one.bytes > 0, one.bytesInPerSecond > 0]), [

@@ -76,12 +76,10 @@ Deno.test("PushTelemetry forwards over TLS with the real principal, and limits r
   await subscribe(wire, "all", { metrics: "*" });
   const metrics = encodeMetric({ principal: "User:admin", group_id: "g" }, gauge("pushed", "", 1), 0, 0);
   const cases: [Push[], string[]][] = [
-    [[{}, {}, { terminating: true }, { terminating: true }], [
-      "NONE",
-      "THROTTLING_QUOTA_EXCEEDED",
-      "NONE",
-      "INVALID_REQUEST",
-    ]],
+    [
+      [{}, {}, { terminating: true }, { terminating: true }],
+      ["NONE", "THROTTLING_QUOTA_EXCEEDED", "NONE", "INVALID_REQUEST"],
+    ],
     [[{ clientInstanceId: ZERO_UUID }], ["INVALID_REQUEST"]],
     [[{ subscriptionId: 1 }], ["UNKNOWN_SUBSCRIPTION_ID"]],
     [[{ compressionType: 9 }], ["UNSUPPORTED_COMPRESSION_TYPE"]],

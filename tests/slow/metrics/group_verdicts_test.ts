@@ -28,11 +28,14 @@ async function skippingBroker() {
     wallMs: () => systemClock.wallMs() + skewMs,
     monotonicMs: () => systemClock.monotonicMs() + skewMs,
   };
-  const wire = await WireBroker.start({
-    "broker.session.timeout.ms": 30 * MINUTE_MS,
-    "group.initial.rebalance.delay.ms": 0,
-    "metrics.lag.interval.ms": 100,
-  }, { clock, ...withHealth });
+  const wire = await WireBroker.start(
+    {
+      "broker.session.timeout.ms": 30 * MINUTE_MS,
+      "group.initial.rebalance.delay.ms": 0,
+      "metrics.lag.interval.ms": 100,
+    },
+    { clock, ...withHealth },
+  );
   return Object.assign(wire, { skip: (ms) => skewMs += ms });
 }
 

@@ -40,12 +40,15 @@ securityTest(
     pki.issue("broker", { issuer: "middle", signing: "-days 365" });
     let days = 0;
     const clock: Clock = Object.create(steadyClock, { wallMs: { value: () => Date.now() + days * DAY_MS } });
-    await using wire = await WireBroker.start({
-      "listeners": ["PLAINTEXT://127.0.0.1:0", "SSL://127.0.0.1:0"],
-      "ssl.keystore.location": pki.path("broker.pem"),
-      "ssl.truststore.location": pki.write("trusted", pki.read("ca.crt") + pki.read("clients.crt")),
-      "ssl.client.auth": "requested",
-    }, { clock, ...withHealth });
+    await using wire = await WireBroker.start(
+      {
+        "listeners": ["PLAINTEXT://127.0.0.1:0", "SSL://127.0.0.1:0"],
+        "ssl.keystore.location": pki.path("broker.pem"),
+        "ssl.truststore.location": pki.write("trusted", pki.read("ca.crt") + pki.read("clients.crt")),
+        "ssl.client.auth": "requested",
+      },
+      { clock, ...withHealth },
+    );
     const { healthPort, health, metricExport } = wire.broker;
     const endS = Date.parse(new X509Certificate(pki.read("middle.crt")).validTo) / 1000;
     // The port needs a login for metrics, since a listener asks for certificates.
@@ -84,9 +87,12 @@ securityTest("A broker and a controller log and export the certificates of their
     OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE: pki.path("alice.crt"),
     OTEL_EXPORTER_OTLP_CLIENT_KEY: pki.path("alice.key"),
   };
-  await using broker = await SecuredBroker.start(pki, ["SSL"], { "health.listen": `127.0.0.1:${brokerPort}` }, {
-    environment: { DENO_CERT: issueExpired(pki, "store") },
-  });
+  await using broker = await SecuredBroker.start(
+    pki,
+    ["SSL"],
+    { "health.listen": `127.0.0.1:${brokerPort}` },
+    { environment: { DENO_CERT: issueExpired(pki, "store") } },
+  );
   await broker.logged(/a certificate needs renewal.*CN=store, which DENO_CERT trusts/);
   await scrapes(brokerPort, { [SERVED]: 0, [TRUSTED]: undefined, [expiring("DENO_CERT", "trusted")]: 1 });
   const flags = ["--health-listen", `127.0.0.1:${controllerPort}`];

@@ -88,9 +88,10 @@ securityTest(`Fuzzed SASL and TLS handshakes authenticate nobody (seed ${seed})`
   await Promise.all(Array.from({ length: 8 }, async () => {
     for (const random = seeds.fork(); performance.now() < endMs;) {
       const kind = random.pick(["plain", "plain", "encrypted", "hello"]);
-      using client = await (kind === "encrypted"
-        ? broker.connectTls("SASL_SSL")
-        : broker.connect(kind === "plain" ? "SASL_PLAINTEXT" : "SASL_SSL"));
+      using client =
+        await (kind === "encrypted"
+          ? broker.connectTls("SASL_SSL")
+          : broker.connect(kind === "plain" ? "SASL_PLAINTEXT" : "SASL_SSL"));
       const bytes = kind === "hello" ? mutated(random, hello) : conversation(random);
       const staysToTheEnd = random.chance(0.8);
       await client.sendBytes(bytes).then(async () => {

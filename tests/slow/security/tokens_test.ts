@@ -98,9 +98,16 @@ securityTest("An OAuth token needs the right signature, issuer, audience, times,
   const { jwks, sign } = await signer("one");
   const settings = { ...oauthSettings(pki.write("jwks", jwks)), "connections.max.reauth.ms": "900000" };
   await using broker = await SecuredBroker.start(pki, [SASL], settings);
-  const flaws = [{ iss: "x" }, { aud: "x" }, { aud: undefined }, { exp: 1 }, { exp: undefined }, { nbf: claims.exp }, {
-    sub: "",
-  }, { scope: "a bb" }];
+  const flaws = [
+    { iss: "x" },
+    { aud: "x" },
+    { aud: undefined },
+    { exp: 1 },
+    { exp: undefined },
+    { nbf: claims.exp },
+    { sub: "" },
+    { scope: "a bb" },
+  ];
   const bad = await Promise.all([
     ...flaws.map(sign),
     (await signer("one")).sign(),

@@ -59,9 +59,12 @@ Deno.test("Aimed faults", async (t) => {
     assert.equal((await waiting).errorCode, NONE);
     assert.equal((await next(2)).errorCode, POLICY_VIOLATION);
     await send(kaas, "t", "x");
-    assert.deepEqual([await next(3), (await next(4)).values], [{ sessionId, errorCode: POLICY_VIOLATION, values: [] }, [
-      "x",
-    ]]);
+    assert.deepEqual(
+      [await next(3), (await next(4)).values],
+      [{ sessionId, errorCode: POLICY_VIOLATION, values: [] }, [
+        "x",
+      ]],
+    );
   });
 
   await step("a rule picks the nth request of one client", async (kaas, client) => {

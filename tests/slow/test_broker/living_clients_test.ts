@@ -220,9 +220,10 @@ Deno.test("Clients that live on", async (t) => {
   await step("produce and records need no client", { topics: [{ name: "t", partitions: 2 }] }, async (kaas) => {
     const waiting = kaas.call("records", { topic: "t", count: 2 });
     await kaas.call("addFault", { api: "Produce", error: "NOT_ENOUGH_REPLICAS" });
-    const records = [{ key: "é", value: null, headers: { h: "1" }, partition: 1, timestamp: 17e11 }, {
-      value: { a: 1 },
-    }];
+    const records = [
+      { key: "é", value: null, headers: { h: "1" }, partition: 1, timestamp: 17e11 },
+      { value: { a: 1 } },
+    ];
     await kaas.call("produce", { topic: "t", records });
     const [plain, full] = await waiting;
     const bytes = { keyBytes: "w6k=", valueBytes: null };

@@ -192,10 +192,13 @@ async function prepare(root: string) {
   const { producerId } = (await fill(first)).identity;
   const right = await answersOf(first, producerId, () => false);
   await first.stop();
-  assert.deepEqual([right.get("default retention"), right.get("settings")], ["-1", [
-    "retention.ms -1 topic",
-    "segment.bytes 220 topic",
-  ]]);
+  assert.deepEqual(
+    [right.get("default retention"), right.get("settings")],
+    ["-1", [
+      "retention.ms -1 topic",
+      "segment.bytes 220 topic",
+    ]],
+  );
   Deno.renameSync(live, saved);
   const paths = oneOfEachKind(saved);
   for (const kind of [".txnindex", ".location.json", "producer_ids"]) {

@@ -164,10 +164,11 @@ Deno.test("WriteTxnMarkers fails only for the partition and group shard whose sy
     disk.hook = failing("open-create", /\.wal@kaas/);
     for (const topic of ["t", "healthy"]) await wire.createTopic(topic);
     const shard = groupParticipant("g");
-    const topics = [{ name: "t", partitionIndexes: [0] }, { name: shard.topic, partitionIndexes: [shard.partition] }, {
-      name: "healthy",
-      partitionIndexes: [0],
-    }];
+    const topics = [
+      { name: "t", partitionIndexes: [0] },
+      { name: shard.topic, partitionIndexes: [shard.partition] },
+      { name: "healthy", partitionIndexes: [0] },
+    ];
     let coordinatorEpoch = 0;
     const abort = async () => {
       const marker = {

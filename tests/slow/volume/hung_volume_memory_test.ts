@@ -21,11 +21,14 @@ const clock: Clock = {
 };
 
 for (
-  const [waitsFor, producer] of [["buffer space", {}], ["a sync", {
-    producerId: 7,
-    producerEpoch: 0,
-    baseSequence: 0,
-  }]] as const
+  const [waitsFor, producer] of [
+    ["buffer space", {}],
+    ["a sync", {
+      producerId: 7,
+      producerEpoch: 0,
+      baseSequence: 0,
+    }],
+  ] as const
 ) {
   Deno.test(`Produce requests that wait for ${waitsFor} are freed when their connection closes`, async () => {
     const disk = new HookedDisk();

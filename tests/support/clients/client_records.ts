@@ -52,10 +52,12 @@ export function canonicalRecords(limits: RecordLimits = {}): SentRecord[] {
 }
 
 function repeatedHeaders(limits: RecordLimits): (readonly [string, string | null])[] {
-  const headers: (readonly [string, string])[] = [["a", base64("1")], ["b", base64("2")], ["a", base64("3")], [
-    "ü",
-    "/w==",
-  ]];
+  const headers: (readonly [string, string])[] = [
+    ["a", base64("1")],
+    ["b", base64("2")],
+    ["a", base64("3")],
+    ["ü", "/w=="],
+  ];
   if (limits.headerOrder !== false) return headers;
   return [...headers].sort(([a], [b]) => a < b ? -1 : a > b ? 1 : 0);
 }

@@ -2,8 +2,7 @@
  * How Confluent's Java serializers treat Protobuf. They are not in Maven Central, so tests follow their rules instead.
  */
 
-const order = (tags: string) =>
-  `syntax = "proto3"; package shop;
+const order = (tags: string) => `syntax = "proto3"; package shop;
   message Order { ${tags} message Created { string id = 1; } message Cancelled { string reason = 1; } }`;
 
 /** The texts that Java sends for one file: with automatic registration, and without. */

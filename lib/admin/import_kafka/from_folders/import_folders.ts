@@ -243,9 +243,11 @@ class Import {
       const known = byName.get(topic);
       if (topic === METADATA_TOPIC || (known?.partitions[partition] && hasIdOf(replica, known))) continue;
       if (deletedIds.has(topicId)) this.#readContext.note(`Not imported: ${path}, of a deleted topic.`);
-      else {this.#report.missing.push(
+      else {
+        this.#report.missing.push(
           `${path} was not imported: its topic was deleted, or the metadata log is too old.`,
-        );}
+        );
+      }
     }
   }
 

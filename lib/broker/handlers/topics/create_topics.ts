@@ -59,10 +59,11 @@ export function createTopicsHandler(
         if (tooMany !== null) return refused(spec.name, tooMany);
         if (!allowsCreation(access, spec.name)) return refused(spec.name, TOPIC_DENIED);
         const audit = audited(access, "topic created", { topic: spec.name });
-        const outcome = request.validateOnly
-          ? preview(broker, spec)
-          : await changeWithTimeout(broker.clock, request.timeoutMs, (ms) =>
-            createTopic(broker, spec, quota, ms).then(audit));
+        const outcome = request.validateOnly ? preview(broker, spec) : await changeWithTimeout(
+          broker.clock,
+          request.timeoutMs,
+          (ms) => createTopic(broker, spec, quota, ms).then(audit),
+        );
         if (isRefusal(outcome)) return refused(spec.name, outcome);
         const result = created(outcome, spec, describe(outcome));
         return access.sees("topic", spec.name, "DescribeConfigs") ? result : { ...result, ...HIDDEN_SETTINGS };

@@ -39,10 +39,8 @@ folderTest("A latency measurement warns of slow syncs, and fails on an I/O error
   assert.match(latency.finding, /^slow, but works: a producer with acks=all waits that long/);
   const broken = faultyDisk({ open: (path) => Promise.reject(new DiskError("io", "open", path)) });
   const failed = await measure(measurements[0], trialOn(folder, broken));
-  assert.deepEqual([failed.samples, failed.p99Ms, failed.verdict, failed.finding], [
-    0,
-    null,
-    "fail",
-    "open failed: io",
-  ]);
+  assert.deepEqual(
+    [failed.samples, failed.p99Ms, failed.verdict, failed.finding],
+    [0, null, "fail", "open failed: io"],
+  );
 });

@@ -45,19 +45,19 @@ folderTest("The delete-while-open check fails if an emptied folder cannot be rem
     },
   });
   const { verdict, finding } = await runOne(deletionCheck, folder, disk);
-  assert.deepEqual([verdict, finding], [
-    "fail",
-    "a folder whose only file was closed and removed could not be removed",
-  ]);
+  assert.deepEqual(
+    [verdict, finding],
+    ["fail", "a folder whose only file was closed and removed could not be removed"],
+  );
 });
 
 folderTest("The replace-while-open check fails if a rename leaves the old file in place", async (folder) => {
   const disk = faultyDisk({ rename: (from) => realDisk.remove(from) });
   const { verdict, finding } = await runOne(replacementCheck, folder, disk);
-  assert.deepEqual([verdict, finding], [
-    "fail",
-    "an open file was renamed over, and its name still leads to the old one",
-  ]);
+  assert.deepEqual(
+    [verdict, finding],
+    ["fail", "an open file was renamed over, and its name still leads to the old one"],
+  );
 });
 
 folderTest("The lock check only warns if locks are unsupported or not exclusive", async (folder) => {
@@ -78,10 +78,10 @@ folderTest("The free-space check warns below one segment, and is skipped if spac
   const space = (freeBytes: number, totalBytes: number) =>
     faultyDisk({ space: () => Promise.resolve({ freeBytes, totalBytes }) });
   const little = await runOne(freeSpaceCheck, folder, space(500 * 2 ** 20, 20 * 2 ** 30));
-  assert.deepEqual([little.verdict, little.finding], [
-    "warn",
-    "0.49 of 20 GiB are free: not enough for one full segment of 1 GiB",
-  ]);
+  assert.deepEqual(
+    [little.verdict, little.finding],
+    ["warn", "0.49 of 20 GiB are free: not enough for one full segment of 1 GiB"],
+  );
   assert.equal((await runOne(freeSpaceCheck, folder, space(5 * 2 ** 30, 20 * 2 ** 30))).verdict, "pass");
   assert.equal((await runOne(freeSpaceCheck, folder, space(0, 0))).verdict, "not-tested");
   const silent = faultyDisk({ space: (path) => Promise.reject(new DiskError("permission", "space", path)) });

@@ -12,13 +12,17 @@ async function withServer(
   ) => Promise<void>,
 ): Promise<void> {
   const of = (reasons: string[] = []): HealthVerdict => ({ ok: reasons.length === 0, reasons });
-  const server = serveHealth({ hostname: "127.0.0.1", port: 0 }, {
-    livez: () => of(verdicts.live),
-    readyz: () => of(verdicts.ready),
-    healthz: () => of(verdicts.healthy),
-    details: () => ({ nodeId: 7 }),
-    lists: { "/partitions": (query) => [query.get("topic")] },
-  }, open);
+  const server = serveHealth(
+    { hostname: "127.0.0.1", port: 0 },
+    {
+      livez: () => of(verdicts.live),
+      readyz: () => of(verdicts.ready),
+      healthz: () => of(verdicts.healthy),
+      details: () => ({ nodeId: 7 }),
+      lists: { "/partitions": (query) => [query.get("topic")] },
+    },
+    open,
+  );
   try {
     await test(async (path, init) => {
       const response = await fetch(`http://127.0.0.1:${server.port}${path}`, init);

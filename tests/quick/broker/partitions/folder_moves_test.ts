@@ -388,11 +388,10 @@ Deno.test("A partition that is being handed over to another broker stays in its 
 });
 
 for (
-  const [step, operation, target] of [["its last copy", "syncFolder", "other"], [
-    "the removal of the old copy",
-    "makeFolder",
-    "base",
-  ]]
+  const [step, operation, target] of [
+    ["its last copy", "syncFolder", "other"],
+    ["the removal of the old copy", "makeFolder", "base"],
+  ]
 ) {
   Deno.test(`A folder move that hangs in ${step} reopens the partition, and loses nothing when it resumes`, async () => {
     await world(async ({ root, disk, hung, lead, moveTo, leadershipOf, partitions }) => {

@@ -43,14 +43,17 @@ Deno.test("Large coordinator journals load one at a time, without blocking small
       list: () => [],
       stop: async () => {},
     };
-    const shards = new OwnedShards({ ...options, guardedDisk }, {
-      absent: loading,
-      shardOf: () => 0,
-      create(options) {
-        void Journal.open(options).then((journal) => journal.close()).then(() => opened.push(options.folder));
-        return loading;
+    const shards = new OwnedShards(
+      { ...options, guardedDisk },
+      {
+        absent: loading,
+        shardOf: () => 0,
+        create(options) {
+          void Journal.open(options).then((journal) => journal.close()).then(() => opened.push(options.folder));
+          return loading;
+        },
       },
-    });
+    );
     const passTurns = async () => {
       for (let turn = 0; turn < 20; turn++) await pass(100).then(drainEventLoop);
     };

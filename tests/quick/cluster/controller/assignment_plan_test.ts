@@ -546,9 +546,10 @@ Deno.test("Assignment planning does not throw on a corrupt previous assignment o
       ])
     );
     const sessions = valid.brokers.map((session) => garbled(session, [{ id: anyId() }, { brokerEpoch: undefined }]));
-    const previous = garbled<Assignment>({ ...valid, partitions, brokers: sessions }, [{ topics: undefined }, {
-      controllerEpoch: 99,
-    }]);
+    const previous = garbled<Assignment>({ ...valid, partitions, brokers: sessions }, [
+      { topics: undefined },
+      { controllerEpoch: 99 },
+    ]);
     const released = [{ ...random.pick(partitions), why: random.pick(["closed", "stalled"] as const) }];
     const brokers = ["x", "y"].map((id) =>
       garbled(broker(id, { released }), [{ id: anyId() }, { alive: false }, { draining: true }, { brokerEpoch: 0 }])

@@ -43,11 +43,7 @@ Deno.test("Operator requests apply from the next poll until they are withdrawn",
   await requestDrain(disk, "/data", 2);
   await writeBalancePolicy(disk, "/data", { by: "load", releases: 1 });
   await inputs.refresh();
-  assert.deepEqual([inputs.isDrained(2), inputs.balance.by, inputs.balance.releases], [
-    true,
-    "load",
-    1,
-  ]);
+  assert.deepEqual([inputs.isDrained(2), inputs.balance.by, inputs.balance.releases], [true, "load", 1]);
   assert.equal(await cancelDrain(disk, "/data", 2), true);
   assert.equal(await cancelDrain(disk, "/data", 2), false);
   await inputs.refresh();
@@ -83,16 +79,10 @@ Deno.test("A move counts as stuck after the drain request's timeout, or 30 secon
   const fingerprint = inputs.fingerprint;
   await clock.advance(4_999);
   inputs.observe(ordered);
-  assert.deepEqual([inputs.isStuck(ordered.partitions[0]), inputs.fingerprint === fingerprint], [
-    false,
-    true,
-  ]);
+  assert.deepEqual([inputs.isStuck(ordered.partitions[0]), inputs.fingerprint === fingerprint], [false, true]);
   await clock.advance(1);
   inputs.observe(ordered);
-  assert.deepEqual([inputs.isStuck(ordered.partitions[0]), inputs.fingerprint === fingerprint], [
-    true,
-    false,
-  ]);
+  assert.deepEqual([inputs.isStuck(ordered.partitions[0]), inputs.fingerprint === fingerprint], [true, false]);
   assert.equal(inputs.sawMoves, false, "the controller stops polling for it");
   inputs.observe(null);
   inputs.observe(other);

@@ -39,10 +39,10 @@ for (
   Deno.test(`The controller ${isDrained ? "drains" : "does not drain"} ${what}`, () => {
     const clock = new SimulatedClock();
     const unreachable = new UnreachableBrokers(clock);
-    const silences = [{ brokersMs: 0, clientsMs: 0, wasReached: true, pollMs: otherPollMs }, {
-      ...own,
-      wasReached: false,
-    }];
+    const silences = [
+      { brokersMs: 0, clientsMs: 0, wasReached: true, pollMs: otherPollMs },
+      { ...own, wasReached: false },
+    ];
     for (const renewals of [1, 2]) {
       unreachable.observe(
         silences.map((silence, nodeId) => ({ nodeId, renewals, durationMs: SESSION_MS, silence }) as BrokerRecord),

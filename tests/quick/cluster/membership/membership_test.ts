@@ -114,16 +114,19 @@ Deno.test("A replacement machine takes over the node id, even if its host name e
   const world = await World.make();
   await (await world.join("a")).leave();
   const { disk, clock, random } = world;
-  const replacement = await registerBroker({ disk, clock, random, logger: loggedLines().logger }, {
-    config: BrokerConfig.of(),
-    dataFolder: "/data",
-    machine: { host: "ip-10-0-1-23", bootMs: 0 },
-    locks: { lockForLife: () => Promise.resolve("locked"), isLockFree: () => Promise.resolve(true) },
-    listeners: [{ name: "PLAINTEXT", host: "a", port: 9092 }],
-    authorizer: noAuthorizer,
-    healthUrl: null,
-    noRoom: () => null,
-  });
+  const replacement = await registerBroker(
+    { disk, clock, random, logger: loggedLines().logger },
+    {
+      config: BrokerConfig.of(),
+      dataFolder: "/data",
+      machine: { host: "ip-10-0-1-23", bootMs: 0 },
+      locks: { lockForLife: () => Promise.resolve("locked"), isLockFree: () => Promise.resolve(true) },
+      listeners: [{ name: "PLAINTEXT", host: "a", port: 9092 }],
+      authorizer: noAuthorizer,
+      healthUrl: null,
+      noRoom: () => null,
+    },
+  );
   assert.equal(replacement.nodeId, 0);
 });
 
@@ -239,11 +242,10 @@ Deno.test("A broker stores its requests to the controller in its lease, until th
   await membership.report.drain(true);
   // The next choice replaces this one.
   await membership.report.chooseLeaders([{ topic: "t", partition: 1, replicas: [2] }]);
-  await membership.report.chooseLeaders([{ topic: "t", partition: 0, replicas: [1] }, {
-    topic: "t",
-    partition: 1,
-    replicas: [1],
-  }]);
+  await membership.report.chooseLeaders([
+    { topic: "t", partition: 0, replicas: [1] },
+    { topic: "t", partition: 1, replicas: [1] },
+  ]);
   await membership.report.release([{ topic: "t", partition: 0, epoch: 1 }], "closed");
   const changed = Array.from({ length: 70 }, (_, i) => `t${i}`);
   await Promise.all(changed.map((name) => membership.report.topicChanged(name)));

@@ -35,9 +35,10 @@ Deno.test("A batch that needs no conversion is not copied", () => {
   const records = batch({ compression: Compression.gzip });
   for (const topic of [topicWith(), topicWith({ "compression.type": "gzip" })]) {
     const stored = prepared(records, topic);
-    assert.deepEqual([stored.buffer === records.buffer, stored.byteOffset, stored.length], [
-      ...[true, records.byteOffset, records.length],
-    ]);
+    assert.deepEqual(
+      [stored.buffer === records.buffer, stored.byteOffset, stored.length],
+      [...[true, records.byteOffset, records.length]],
+    );
   }
 });
 

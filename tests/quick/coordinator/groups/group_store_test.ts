@@ -77,14 +77,10 @@ Deno.test("An empty classic group's null fields round-trip through its journal e
   const stored = readEntry(groupEntry(new ClassicGroup("", effects, 5)));
   assert.ok(stored?.kind === "group");
   const { protocolType, protocolName, leaderId, members, emptySinceMs } = stored.group;
-  assert.deepEqual([stored.groupId, protocolType, protocolName, leaderId, members, emptySinceMs], [
-    "",
-    null,
-    null,
-    null,
-    [],
-    5,
-  ]);
+  assert.deepEqual(
+    [stored.groupId, protocolType, protocolName, leaderId, members, emptySinceMs],
+    ["", null, null, null, [], 5],
+  );
 });
 
 Deno.test("A committed offset round-trips through its journal entry, also with negative values", () => {

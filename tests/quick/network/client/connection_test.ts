@@ -6,12 +6,15 @@ import { heartbeatRequest, heartbeatResponse } from "../../../../lib/protocol/me
 import { beat, heartbeat, type ToyBroker, toyBroker } from "../server/toy_broker.ts";
 
 function connectTo({ port, clock }: ToyBroker, logIn?: Transport["logIn"]) {
-  const connection = new Connection({ host: "127.0.0.1", port }, {
-    clock,
-    clientId: "test",
-    negotiatesVersions: true,
-    connect: async (address) => ({ socket: await connectTcp(address), logIn }),
-  });
+  const connection = new Connection(
+    { host: "127.0.0.1", port },
+    {
+      clock,
+      clientId: "test",
+      negotiatesVersions: true,
+      connect: async (address) => ({ socket: await connectTcp(address), logIn }),
+    },
+  );
   return {
     ask: (text: string, timeoutMs = 60_000) =>
       connection.call(heartbeatRequest, heartbeatResponse, heartbeat(text), { timeoutMs }),

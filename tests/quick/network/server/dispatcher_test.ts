@@ -154,13 +154,10 @@ Deno.test("A truncated request body closes the connection, and is logged once", 
   for (let bytes = headerBytes; bytes < whole.length; bytes++) {
     assert.equal(handle(whole.subarray(0, bytes))?.state, "fatal", `${bytes} bytes`);
     const { level, api, version, clientId, connection } = logged.pop()!;
-    assert.deepEqual({ level, api, version, clientId, connection }, {
-      level: "warn",
-      api: "Heartbeat",
-      version: 4,
-      clientId: "client",
-      connection: 5,
-    });
+    assert.deepEqual(
+      { level, api, version, clientId, connection },
+      { level: "warn", api: "Heartbeat", version: 4, clientId: "client", connection: 5 },
+    );
   }
   assert.deepEqual(logged, []);
 });

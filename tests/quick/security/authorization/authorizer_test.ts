@@ -82,11 +82,10 @@ Deno.test("Deny ACLs do not apply to super users and brokers, but do to a user n
 
 Deno.test("holdsOnAnyTopic() requires an Allow ACL that no Deny ACL covers entirely", () => {
   const holds = (...acls: Partial<Acl>[]) => accessOf(authorizerOf(acls)).holdsOnAnyTopic("Read");
-  assert.deepEqual([holds(), holds({}), holds({}, { permission: "Deny", patternType: "prefix" })], [
-    false,
-    true,
-    false,
-  ]);
+  assert.deepEqual(
+    [holds(), holds({}), holds({}, { permission: "Deny", patternType: "prefix" })],
+    [false, true, false],
+  );
   assert.ok(holds({ patternType: "prefix" }, { permission: "Deny" }));
 });
 

@@ -27,10 +27,14 @@ const precedence: QuotaEntity[] = [
 ];
 
 Deno.test("QuotaTable.find() returns the quota of the most specific matching entity", () => {
-  const others: [QuotaEntity, number][] = [[{ user: "v" }, 100], [{ clientId: "d" }, 101], [{
-    user: "u",
-    clientId: "d",
-  }, 102]];
+  const others: [QuotaEntity, number][] = [
+    [{ user: "v" }, 100],
+    [{ clientId: "d" }, 101],
+    [{
+      user: "u",
+      clientId: "d",
+    }, 102],
+  ];
   assert.equal(table(...others).find("producer_byte_rate", "u", "c"), null);
   precedence.forEach((_, strongest) => {
     const present = precedence.slice(0, strongest + 1).map((
@@ -79,9 +83,10 @@ Deno.test("QuotaTable.altered() sets and removes quotas, and returns INVALID_REQ
   let present = alter(QuotaTable.empty, set("producer_byte_rate", 1024.0000001), set("controller_mutation_rate", 0.5));
   assert.equal(present.find("producer_byte_rate", "u", "c")?.rate, 1024);
   present = alter(present, remove("producer_byte_rate"), remove("consumer_byte_rate"));
-  assert.deepEqual([...present.entries()], [
-    { entity: { user: "u" }, values: new Map([["controller_mutation_rate", 0.5]]) },
-  ]);
+  assert.deepEqual(
+    [...present.entries()],
+    [{ entity: { user: "u" }, values: new Map([["controller_mutation_rate", 0.5]]) }],
+  );
   present = alter(present, remove("controller_mutation_rate"));
   assert.deepEqual([...present.entries()], []);
   for (
@@ -113,9 +118,7 @@ Deno.test("entityOf() parses a user and client ID, and rejects empty, malformed 
   assert.deepEqual(entityOf([part("client-id", "c"), part("user", null)]), { user: null, clientId: "c" });
   assert.deepEqual(partsOf({ user: null, clientId: "c" }), [part("user", null), part("client-id", "c")]);
   for (
-    const parts of [[], [part("user", "")], [part("ip", "10.0.0")], [
-      part("__proto__", "x"),
-    ]]
+    const parts of [[], [part("user", "")], [part("ip", "10.0.0")], [part("__proto__", "x")]]
   ) {
     assert.ok(isRefusal(entityOf(parts)), JSON.stringify(parts));
   }

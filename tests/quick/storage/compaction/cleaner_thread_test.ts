@@ -190,11 +190,10 @@ storageTest(
       await hangs.promise;
       assert.equal((await clean(other)).kind, "cleaned");
       wakes.resolve();
-      assert.deepEqual([(await outcome).kind, temporaryFiles(bench), (await clean(log)).kind], [
-        "interrupted",
-        [],
-        "cleaned",
-      ]);
+      assert.deepEqual(
+        [(await outcome).kind, temporaryFiles(bench), (await clean(log)).kind],
+        ["interrupted", [], "cleaned"],
+      );
       for (const one of [log, other]) await one.relinquish();
     });
   },

@@ -44,13 +44,10 @@ Deno.test("walkSegment reports the position of a batch with a wrong CRC, and con
   const { offsets, damages } = await walk(bytes);
   assert.deepEqual(offsets, [0, 4]);
   assert.equal(damages.length, 1);
-  assert.deepEqual({ ...damages[0], reason: "" }, {
-    position: size,
-    bytes: size,
-    expectedOffset: 2,
-    kind: "corrupt",
-    reason: "",
-  });
+  assert.deepEqual(
+    { ...damages[0], reason: "" },
+    { position: size, bytes: size, expectedOffset: 2, kind: "corrupt", reason: "" },
+  );
   assert.match(
     damages[0].reason,
     /^checksum of the batch at offset 2 is 0x[0-9a-f]{8}, its header says 0x[0-9a-f]{8}$/,

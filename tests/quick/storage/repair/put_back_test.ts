@@ -274,11 +274,10 @@ storageTest(
     await (await threeSegments(bench)).relinquish();
     lose(bench, [0, 2]);
     const log = await bench.takeOver(2);
-    assert.deepEqual([log.logStartOffset, await errorAt(log, 0), await offsetsOf(log, 4)], [
-      0,
-      ErrorCode.CORRUPT_MESSAGE,
-      [4, 5],
-    ]);
+    assert.deepEqual(
+      [log.logStartOffset, await errorAt(log, 0), await offsetsOf(log, 4)],
+      [0, ErrorCode.CORRUPT_MESSAGE, [4, 5]],
+    );
     await log.relinquish();
     const next = await bench.takeOverAccepting(3);
     assert.deepEqual([await offsetsOf(next), next.lostOffsets], [[4, 5], []]);
@@ -354,11 +353,10 @@ storageTest(
     await log.abandon();
 
     const next = await bench.takeOver(4);
-    assert.deepEqual([await offsetsOf(next), next.lostOffsets, await errorAt(next, 2)], [
-      numbers(2, 20),
-      [],
-      ErrorCode.NONE,
-    ]);
+    assert.deepEqual(
+      [await offsetsOf(next), next.lostOffsets, await errorAt(next, 2)],
+      [numbers(2, 20), [], ErrorCode.NONE],
+    );
     await next.relinquish();
   },
 );

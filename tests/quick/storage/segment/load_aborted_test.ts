@@ -55,9 +55,12 @@ for (const [damage, damaged] of Object.entries(damages)) {
 }
 
 storageTest("A rebuild does not treat a transaction with a damaged commit marker as aborted", async (bench) => {
-  const files = await write(bench, [[data(7, 0)], [endMarker(7, "commit")], [data(7, 1), endMarker(7, "abort")], [
-    data(8, 0),
-  ]]);
+  const files = await write(bench, [
+    [data(7, 0)],
+    [endMarker(7, "commit")],
+    [data(7, 1), endMarker(7, "abort")],
+    [data(8, 0)],
+  ]);
   const marker = Deno.readFileSync(files(".log")[1]);
   Deno.writeFileSync(files(".log")[1], marker.with(-1, marker.at(-1)! ^ 1));
   Deno.writeFileSync(files(".txnindex")[0], new Uint8Array(0));

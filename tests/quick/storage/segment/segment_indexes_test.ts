@@ -23,11 +23,10 @@ storageTest("Indexes get an entry at the first batch that is one interval after 
   fill(indexes);
   assert.deepEqual([0, 1, 2].map((i) => indexes.offsets.positionAt(i)), [3_000, 6_000, 9_000]);
   assert.deepEqual([0, 1, 2].map((i) => indexes.offsets.relativeOffsetAt(i)), [3, 6, 9]);
-  assert.deepEqual([indexes.times.count, indexes.times.lastTimestamp, indexes.times.lastRelativeOffset], [
-    3,
-    13_000,
-    8,
-  ]);
+  assert.deepEqual(
+    [indexes.times.count, indexes.times.lastTimestamp, indexes.times.lastRelativeOffset],
+    [3, 13_000, 8],
+  );
   await indexes.save(await bench.fence());
   assert.deepEqual(picture(await SegmentIndexes.load(bench.disk, segmentOf(bench), end)), picture(indexes));
 });

@@ -96,12 +96,10 @@ async function runHistory(seed: number): Promise<{ passes: number; removed: numb
   await log.relinquish();
   const inspection = await inspectPartition(disk, FOLDER);
   const verification = await verifyPartition(disk, inspection);
-  assert.deepEqual([verification.damages, verification.losses, inspection.leftovers, inspection.foreign], [
-    [],
-    [],
-    [],
-    [],
-  ]);
+  assert.deepEqual(
+    [verification.damages, verification.losses, inspection.leftovers, inspection.foreign],
+    [[], [], [], []],
+  );
   assert.equal(disk.openHandles, 0);
   return { passes, removed };
 }

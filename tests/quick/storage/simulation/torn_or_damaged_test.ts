@@ -146,10 +146,10 @@ Deno.test("A transaction with a damaged marker does not get the outcome of its p
     const outcome = await log.read({ offset, maxBytes: 1 << 20, minOneBatch: true, limit: "lastStableOffset" });
     return outcome.kind === "refused" ? outcome.errorCode : rangesOf(outcome.bytes);
   };
-  assert.deepEqual(await Array.fromAsync([0, 1, 3], committed), [[[0, 0]], ErrorCode.CORRUPT_MESSAGE, [[3, 3], [
-    4,
-    4,
-  ]]]);
+  assert.deepEqual(await Array.fromAsync([0, 1, 3], committed), [[[0, 0]], ErrorCode.CORRUPT_MESSAGE, [
+    [3, 3],
+    [4, 4],
+  ]]);
 });
 
 Deno.test("The loss of a dead leader's segment is reported, and its offsets are not used again", async () => {

@@ -213,9 +213,11 @@ storageTest("A producer's last batch is remembered when it is deleted just after
 async function succeed(bench: Bench, previous: PartitionLog): Promise<[PartitionLog, string[]]> {
   await previous.relinquish();
   bench.hooked.operations.length = 0;
-  const log = await bench.takeOver(previous.leaderEpoch + 1, {}, {
-    handover: { syncedOffset: previous.durableOffset },
-  });
+  const log = await bench.takeOver(
+    previous.leaderEpoch + 1,
+    {},
+    { handover: { syncedOffset: previous.durableOffset } },
+  );
   return [log, bench.hooked.operations.flatMap((operation) => /^open-\w+ (.*)\.log$/.exec(operation)?.[1] ?? [])];
 }
 
@@ -245,9 +247,12 @@ storageTest(
 );
 
 for (
-  const [what, epoch, handover] of [["not handed over", 1, undefined], ["led by another since", 2, {
-    syncedOffset: 0,
-  }]] as const
+  const [what, epoch, handover] of [
+    ["not handed over", 1, undefined],
+    ["led by another since", 2, {
+      syncedOffset: 0,
+    }],
+  ] as const
 ) {
   storageTest(`A takeover ignores checkpointed segment sizes if the log was ${what}`, async (bench) => {
     const first = await bench.takeOver(0, { segmentBytes: 700 });

@@ -583,9 +583,11 @@ storageTest("The scan of a takeover changes no file, even without a checkpoint a
   for (const name of bench.names()) if (!name.endsWith(".log")) Deno.removeSync(bench.path(name));
   const operationsOf = new Map<string, string[]>();
   bench.hooked.operations.length = 0;
-  const next = await bench.takeOver(2, {}, {
-    onStep: (step) => operationsOf.set(step, bench.hooked.operations.splice(0)),
-  });
+  const next = await bench.takeOver(
+    2,
+    {},
+    { onStep: (step) => operationsOf.set(step, bench.hooked.operations.splice(0)) },
+  );
   assert.deepEqual(
     operationsOf.get("log scanned")!.filter((one) => !/^(open-read|read|stat|list|makeFolder \.owner)/.test(one)),
     [],

@@ -39,8 +39,8 @@ function isClosed(file: Deno.FsFile): boolean {
 async function holder(path: string): Promise<Deno.ChildProcess> {
   const script = `
     import { lockForLife } from ${
-    JSON.stringify(new URL("../../../../lib/volume/disk/machine.ts", import.meta.url).href)
-  };
+      JSON.stringify(new URL("../../../../lib/volume/disk/machine.ts", import.meta.url).href)
+    };
     console.log(await lockForLife(${JSON.stringify(path)}, 5000));
     setInterval(() => {}, 60000);`;
   const child = new Deno.Command(Deno.execPath(), {

@@ -42,14 +42,21 @@ export class Site implements AsyncDisposable {
     const clock: Clock = { ...fastClock(SPEED), wallMs: () => steadyClock.wallMs() + aheadMs };
     const write = (line: string) => isReplay && console.log(line.trimEnd());
     const patient = { "broker.session.timeout.ms": 120_000, "backup.request.timeout.ms": 600_000 };
-    site.wire = await WireBroker.start({ ...patient, ...settings, "log.dir": folder }, {
-      clock,
-      locks,
-      variables,
-      disk: site.#mortal<Disk>(realDisk),
-      logger: createLogger({ level: "warn", format: "text", clock, write }),
-      instruments: { coordinatorClock: steadyClock, wrap: (handler) => handler, attach: (all) => site.internals = all },
-    });
+    site.wire = await WireBroker.start(
+      { ...patient, ...settings, "log.dir": folder },
+      {
+        clock,
+        locks,
+        variables,
+        disk: site.#mortal<Disk>(realDisk),
+        logger: createLogger({ level: "warn", format: "text", clock, write }),
+        instruments: {
+          coordinatorClock: steadyClock,
+          wrap: (handler) => handler,
+          attach: (all) => site.internals = all,
+        },
+      },
+    );
     return site;
   }
 

@@ -355,9 +355,10 @@ async function runJob(user: LooseClient, other: LooseClient, api: string, order:
 Deno.test("An undelete renames only the offsets of groups that the caller may read, and jobs are audited", async () => {
   const { logged, logger } = loggedLines();
   const listeners = ["PLAINTEXT://127.0.0.1:0", "SASL_PLAINTEXT://127.0.0.1:0"];
-  await using wire = await WireBroker.start({ ...plainUsers("alice"), listeners, "audit.log.level": "all" }, {
-    logger,
-  });
+  await using wire = await WireBroker.start(
+    { ...plainUsers("alice"), listeners, "audit.log.level": "all" },
+    { logger },
+  );
   await wire.createTopic("t");
   await wire.append("t", { records: [{ value: "a" }] });
   for (const group of ["own", "other"]) {

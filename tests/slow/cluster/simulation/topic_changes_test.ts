@@ -79,11 +79,13 @@ async function play(world: ClusterWorld): Promise<number> {
   for (const topic of answered) {
     const found = stored.getById(topic.topicId);
     if (found === undefined) assert.ok(deletions.has(topic.topicId), `${topic.name} was lost`);
-    else {assert.ok(
+    else {
+      assert.ok(
         !deletions.get(topic.topicId) && found.partitionCount >= topic.partitionCount &&
           counterOf(found) >= counterOf(topic),
         `a change of ${topic.name} was undone`,
-      );}
+      );
+    }
   }
   const picture = (topics: Topics) => Array.from(topics.all(), (topic) => `${topic.topicId} ${stateOf(topic)}`).sort();
   for (const { node, nodeId } of world.processes.values()) {
@@ -152,10 +154,10 @@ Deno.test("DeleteTopics times out, and recreation waits, while any broker still 
   assert.equal((await deleting)?.errorCode, ErrorCode.REQUEST_TIMED_OUT);
   world.createTopic(world.processes.get(second.membership.nodeId)!, "t", 1);
   await world.pass(3000);
-  assert.deepEqual([slow.metadata.topics.get("t")?.topicId, second.metadata.topics.get("t")], [
-    topic.topicId,
-    undefined,
-  ]);
+  assert.deepEqual(
+    [slow.metadata.topics.get("t")?.topicId, second.metadata.topics.get("t")],
+    [topic.topicId, undefined],
+  );
   caughtUp.resolve();
   await world.pass(2000);
   assert.deepEqual(nodes.map(({ metadata }) => metadata.topics.get("t")?.partitionCount), [1, 1, 1]);
@@ -188,9 +190,12 @@ Deno.test("On Windows, a topic whose files other brokers have open is deleted", 
   const deleting = nodes[1].metadata.topics.delete(topic);
   await world.pass(3 * SESSION_MS);
   assert.equal(await deleting, null);
-  assert.deepEqual([(await names("/data")).includes("t"), await names("/data/.deleted")], [false, [
-    `t-${topic.topicId}`,
-  ]]);
+  assert.deepEqual(
+    [(await names("/data")).includes("t"), await names("/data/.deleted")],
+    [false, [
+      `t-${topic.topicId}`,
+    ]],
+  );
 });
 
 Deno.test("On Windows, a topic whose files other brokers have open is restored in place", async () => {

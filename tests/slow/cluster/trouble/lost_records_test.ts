@@ -52,11 +52,11 @@ function repair({ dataFolder }: TestCluster): Promise<string> {
   return adminText(`repair --data ${dataFolder} --yes`);
 }
 
-const places = [["oldest", "0 to 1", "cdefg"], ["middle", "2 to 3", "abefg"], [
-  "newest",
-  "4 (to \\d+|and later)",
-  "abcdg",
-]];
+const places = [
+  ["oldest", "0 to 1", "cdefg"],
+  ["middle", "2 to 3", "abefg"],
+  ["newest", "4 (to \\d+|and later)", "abcdg"],
+];
 
 for (const [at, [place, offsets, rest]] of places.entries()) {
   for (const stop of ["terminate", "kill"] as const) {

@@ -112,9 +112,12 @@ export const API_ROWS: Readonly<Record<string, Rows>> = {
   CloneTopic: [
     copies("clone", "orders", {}, administers),
     copies("clone-settings", "orders", { configs }, configures("clone-settings")),
-    copies("clone-offsets", "orders", { groups: ["billing"] }, {
-      writes: [WRITE.cluster(), WRITE.offsets("billing"), WRITE.offsetsIn("clone-offsets")],
-    }),
+    copies(
+      "clone-offsets",
+      "orders",
+      { groups: ["billing"] },
+      { writes: [WRITE.cluster(), WRITE.offsets("billing"), WRITE.offsetsIn("clone-offsets")] },
+    ),
     copies("clone", "clone", { timeMs: 2 ** 45 }, replaces("clone")),
     {
       ...copies("orders", "orders", { snapshot: "api" }, replaces("orders")),
@@ -136,9 +139,12 @@ export const API_ROWS: Readonly<Record<string, Rows>> = {
     copies("renamed", "gone-4", {}, { writes: [WRITE.deletion("gone-4")] }),
     copies("renamed", "gone-5", { replaces: true }, { writes: [WRITE.deletion("gone-5"), WRITE.deletion("renamed")] }),
     {
-      ...copies("orders", "gone-6", { replaces: true }, {
-        writes: [WRITE.deletion("gone-6"), WRITE.deletion("orders")],
-      }),
+      ...copies(
+        "orders",
+        "gone-6",
+        { replaces: true },
+        { writes: [WRITE.deletion("gone-6"), WRITE.deletion("orders")] },
+      ),
       fails: /1 group that you may not describe/,
     },
     { ...copies("secret_topic", "gone-6", {}, { writes: [WRITE.deletion("gone-6")] }), fails: /collides/ },
@@ -234,9 +240,12 @@ export const CONSOLE_ROWS: Readonly<Record<keyof Operations, readonly Row[]>> = 
       writes: [WRITE.deletion("gone-8"), WRITE.newTopic("gone-8")],
       hides: /needs the permission|may not describe it/,
     },
-    copies("web", "gone-9", { topicId: "deletedId", settings }, {
-      writes: [WRITE.deletion("gone-9"), WRITE.settings("web")],
-    }),
+    copies(
+      "web",
+      "gone-9",
+      { topicId: "deletedId", settings },
+      { writes: [WRITE.deletion("gone-9"), WRITE.settings("web")] },
+    ),
   ],
   createSnapshot: [{ input: { name: "web", topics: null }, ...administers }],
   snapshots: [describesCluster],

@@ -241,10 +241,14 @@ async function pauseEverywhere(
 const ROUTES = [["/base", "/one"], ["/one", "/base"], ["/one", "/two"]];
 
 for (
-  const [what, further] of [["stays", []], ["moves back and forth", [1, 0]], ["moves to the same folder", [
-    0,
-    1,
-  ]]] as const
+  const [what, further] of [
+    ["stays", []],
+    ["moves back and forth", [1, 0]],
+    ["moves to the same folder", [
+      0,
+      1,
+    ]],
+  ] as const
 ) {
   Deno.test(`A deposed leader's move changes nothing for a successor that ${what}`, async () => {
     for (const route of ROUTES) {

@@ -42,14 +42,12 @@ export function TransactionsPage() {
               columns={[
                 {
                   title: "Transactional ID",
-                  value: (one) =>
-                    one.transactionalId,
+                  value: (one) => one.transactionalId,
                   class: "name",
                 },
                 {
                   title: "State",
-                  value: (one) =>
-                    one.state,
+                  value: (one) => one.state,
                   show: (one) => <Badge tone={one.openMs === null ? "plain" : "warn"}>{one.state}</Badge>,
                   class: "wide",
                 },

@@ -27,12 +27,10 @@ Deno.test("ConsumerGroupHeartbeat returns a joining member's partitions by topic
     const { topicId } = broker.topics.get("t")!;
     const reply = await ask(handler, messages, 0, { ...joining, memberId: "" });
     const { errorCode, errorMessage, memberEpoch, heartbeatIntervalMs, assignment } = reply;
-    assert.deepEqual({ errorCode, errorMessage, memberEpoch, heartbeatIntervalMs }, {
-      errorCode: ErrorCode.NONE,
-      errorMessage: null,
-      memberEpoch: 2,
-      heartbeatIntervalMs: 5000,
-    });
+    assert.deepEqual(
+      { errorCode, errorMessage, memberEpoch, heartbeatIntervalMs },
+      { errorCode: ErrorCode.NONE, errorMessage: null, memberEpoch: 2, heartbeatIntervalMs: 5000 },
+    );
     assert.deepEqual(assignment, { topicPartitions: [{ topicId, partitions: [0, 1, 2, 3] }] });
     const memberId = reply.memberId!;
     const owned = [{ topicId, partitions: [0, 1, 2, 3] }];

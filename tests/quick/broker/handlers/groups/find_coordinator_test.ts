@@ -20,12 +20,10 @@ Deno.test("FindCoordinator names this broker for a group or a transactional id, 
         const places = version < 4 ? [reply] : reply.coordinators;
         assert.deepEqual(reply.coordinators.map(({ key }) => key), version < 4 ? [] : ["k", "l"]);
         for (const { errorCode, nodeId, host, port } of places) {
-          assert.deepEqual({ errorCode, nodeId, host, port }, {
-            errorCode: ErrorCode.NONE,
-            nodeId: 0,
-            host: "advertised",
-            port: 19092,
-          });
+          assert.deepEqual(
+            { errorCode, nodeId, host, port },
+            { errorCode: ErrorCode.NONE, nodeId: 0, host: "advertised", port: 19092 },
+          );
         }
       }
     }

@@ -79,11 +79,10 @@ Deno.test("Metadata creates no topic with auto.create.topics.enable=false", asyn
   await withAdminBroker(async (broker) => {
     for (const version of [0, 1, 4, 12, 13]) {
       const { topics: [topic] } = await metadata(broker, version, { topics: named("t") });
-      assert.deepEqual([topic.name, topic.errorCode, topic.partitions], [
-        "t",
-        ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
-        [],
-      ]);
+      assert.deepEqual(
+        [topic.name, topic.errorCode, topic.partitions],
+        ["t", ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, []],
+      );
     }
     assert.equal(broker.topics.size, 0);
   }, { settings: { "auto.create.topics.enable": false } });
@@ -163,10 +162,10 @@ Deno.test("Metadata returns authorized operations only on request", async () => 
   await withAdminBroker(async (broker) => {
     await createDefaultTopic(broker, "t");
     const silent = await metadata(broker, 8, { topics: named("t") });
-    assert.deepEqual([silent.clusterAuthorizedOperations, silent.topics[0].topicAuthorizedOperations], [
-      AUTHORIZED_OPERATIONS_OMITTED,
-      AUTHORIZED_OPERATIONS_OMITTED,
-    ]);
+    assert.deepEqual(
+      [silent.clusterAuthorizedOperations, silent.topics[0].topicAuthorizedOperations],
+      [AUTHORIZED_OPERATIONS_OMITTED, AUTHORIZED_OPERATIONS_OMITTED],
+    );
     const told = await metadata(broker, 8, {
       topics: named("t"),
       includeClusterAuthorizedOperations: true,

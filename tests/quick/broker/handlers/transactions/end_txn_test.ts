@@ -174,12 +174,10 @@ Deno.test("DescribeProducers returns a transaction's start offset until the tran
       return reply.topics[0].partitions[0].activeProducers;
     };
     const [open] = await describe();
-    assert.deepEqual([open.producerEpoch, open.lastSequence, open.currentTxnStartOffset, open.coordinatorEpoch], [
-      1,
-      1,
-      2,
-      1,
-    ]);
+    assert.deepEqual(
+      [open.producerEpoch, open.lastSequence, open.currentTxnStartOffset, open.coordinatorEpoch],
+      [1, 1, 2, 1],
+    );
     await client.end(false);
     assert.equal((await describe())[0].currentTxnStartOffset, -1);
   });

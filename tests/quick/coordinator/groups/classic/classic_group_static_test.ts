@@ -124,11 +124,10 @@ Deno.test("An absent static member stays in the group through a rebalance, until
 
 Deno.test("A group with only an absent static member stays in PreparingRebalance until that member rejoins", () =>
   withGroups(async (world) => {
-    const [, away] = await world.stable("g", [{ rebalanceMs: 5_000 }, {
-      instance: "b",
-      sessionMs: 60_000,
-      rebalanceMs: 5_000,
-    }]);
+    const [, away] = await world.stable("g", [
+      { rebalanceMs: 5_000 },
+      { instance: "b", sessionMs: 60_000, rebalanceMs: 5_000 },
+    ]);
     await world.pass(10_000);
     assert.equal(world.stateOf("g"), "PreparingRebalance");
     await world.pass(12_000);

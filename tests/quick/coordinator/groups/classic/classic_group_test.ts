@@ -455,9 +455,11 @@ Deno.test("A full classic group returns GROUP_MAX_SIZE_REACHED to new members, a
 Deno.test("JoinGroup and SyncGroup are rejected when a group's metadata or assignments exceed the size limit", () =>
   withGroups(async (world) => {
     const many = "x".repeat(20 << 20);
-    await world.stable("g", [{ protocols: { range: many } }, { protocols: { range: many } }, {
-      protocols: { range: many },
-    }]);
+    await world.stable("g", [
+      { protocols: { range: many } },
+      { protocols: { range: many } },
+      { protocols: { range: many } },
+    ]);
     assert.equal(
       (await world.join("g", { protocols: { range: many } })).reply.errorCode,
       ErrorCode.GROUP_MAX_SIZE_REACHED,

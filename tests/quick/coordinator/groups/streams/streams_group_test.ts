@@ -104,11 +104,10 @@ test("StreamsGroupHeartbeat rejects a different or invalid topology, and unknown
     ErrorCode.STREAMS_INVALID_TOPOLOGY,
   );
   assert.equal((await a.send({ rackId: "r", owned: new Map([["a0", new Set([2])]]) })).errorCode, INVALID_REQUEST);
-  assert.deepEqual([world.groups.list().length, world.groups.memberCount("g"), (await a.send()).memberEpoch], [
-    1,
-    1,
-    a.epoch,
-  ]);
+  assert.deepEqual(
+    [world.groups.list().length, world.groups.memberCount("g"), (await a.send()).memberEpoch],
+    [1, 1, a.epoch],
+  );
 });
 
 test(
@@ -119,9 +118,12 @@ test(
     assert.deepEqual(await statusOf(b), [StreamsStatusCode.SHUTDOWN_APPLICATION]);
     await b.beat({ memberEpoch: -1 });
     world.settings = { ...world.settings, streams: { ...NO_DELAY.streams, initialDelayMs: 3000 } };
-    assert.deepEqual([await a.beat(), await b.beat(), await statusOf(a)], ["", "", [
-      StreamsStatusCode.ASSIGNMENT_DELAYED,
-    ]]);
+    assert.deepEqual(
+      [await a.beat(), await b.beat(), await statusOf(a)],
+      ["", "", [
+        StreamsStatusCode.ASSIGNMENT_DELAYED,
+      ]],
+    );
     await world.pass(3000);
     assert.deepEqual([await a.beat(), await b.beat(), await statusOf(a)], ["a0_0", "a0_1", []]);
   },

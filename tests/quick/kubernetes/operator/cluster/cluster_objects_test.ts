@@ -68,10 +68,10 @@ Deno.test("A broker pod uses its index as node ID, advertises its DNS name, and 
 Deno.test("Broker pods meet the restricted Pod Security Standard, and have probes and the configured grace period", () => {
   const pod = objectsOf({ rollout: { terminationGracePeriodSeconds: 300 } })
     .named("StatefulSet", "events-broker").spec.template.spec;
-  assert.deepEqual([pod.securityContext.runAsNonRoot, pod.securityContext.seccompProfile.type], [
-    true,
-    "RuntimeDefault",
-  ]);
+  assert.deepEqual(
+    [pod.securityContext.runAsNonRoot, pod.securityContext.seccompProfile.type],
+    [true, "RuntimeDefault"],
+  );
   const { allowPrivilegeEscalation, readOnlyRootFilesystem, capabilities } = pod.containers[0].securityContext;
   assert.deepEqual([allowPrivilegeEscalation, readOnlyRootFilesystem, capabilities.drop], [false, true, ["ALL"]]);
   assert.deepEqual([pod.automountServiceAccountToken, pod.terminationGracePeriodSeconds], [false, 300]);
@@ -87,11 +87,10 @@ Deno.test("spec.template applies to pods and the bootstrap Service, and storage.
   const template = { pod, bootstrapService: { metadata: { annotations } } };
   const { named } = objectsOf({ template, logLevel: "debug", storage: { claimName: "x", check: false } });
   const { metadata, spec } = named("StatefulSet", "events-broker").spec.template;
-  assert.deepEqual([metadata.annotations, spec.priorityClassName, spec.securityContext.fsGroup], [
-    annotations,
-    "high",
-    7,
-  ]);
+  assert.deepEqual(
+    [metadata.annotations, spec.priorityClassName, spec.securityContext.fsGroup],
+    [annotations, "high", 7],
+  );
   assert.deepEqual(named("Service", "events-bootstrap").metadata.annotations, annotations);
   assert.ok(spec.containers[0].args.includes("--log-level=debug"));
   assert.equal(spec.initContainers, undefined);
@@ -164,12 +163,10 @@ Deno.test("A nodeport listener gives each broker its own port, on its node's IP 
 });
 
 Deno.test("surplusServices() returns only the Services of brokers that were scaled down and have stopped", () => {
-  const listeners = [{ name: "plain", port: 9092 }, {
-    name: "ext",
-    port: 9094,
-    type: "loadbalancer",
-    advertisedHost: "x",
-  }];
+  const listeners = [
+    { name: "plain", port: 9092 },
+    { name: "ext", port: 9094, type: "loadbalancer", advertisedHost: "x" },
+  ];
   const present = objectsOf({ replicas: 3, listeners }).objects.map(({ object }) => object);
   const labels = { [CLUSTER_LABEL]: "events" };
   const foreign: KubeObject = { ...present[0], metadata: { name: "own", labels }, spec: { type: "LoadBalancer" } };

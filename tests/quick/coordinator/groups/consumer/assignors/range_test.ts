@@ -24,9 +24,11 @@ Deno.test("The range assignor sorts static members first, by instance ID", () =>
   const topics = new Map([["t", 3]]);
   for (const ids of [["x", "y"], ["y", "x"]]) {
     const assignment = assignByRange([member("a", ["t"]), named(ids[0], "two"), named(ids[1], "one")], topics);
-    assert.deepEqual([ids[1], ids[0], "a"].map((id) => shown(assignment.get(id))), [{ t: [0] }, { t: [1] }, {
-      t: [2],
-    }]);
+    assert.deepEqual([ids[1], ids[0], "a"].map((id) => shown(assignment.get(id))), [
+      { t: [0] },
+      { t: [1] },
+      { t: [2] },
+    ]);
   }
 });
 
