@@ -45,6 +45,11 @@ export function scopedSetting(name: string): ScopedSetting | undefined {
   return { scope: scopeOf(name.slice(PREFIX.length, -plain.length - 1)), setting: brokerSetting(plain)! };
 }
 
+/** Returns a served name as Kafka spells it, with the `_` and `-` that its scope has in `scopes`. */
+export function spelledAsInKafka({ scope, setting }: ScopedSetting, scopes: readonly string[]): string {
+  return `${PREFIX}${scopes.find((one) => scopeOf(one) === scope)?.toLowerCase() ?? scope}.${setting.name}`;
+}
+
 /** Returns undefined for a name without the prefix. @param value null if it is not known */
 export function scopedTreatment(name: string, value: string | null = null): ScopedTreatment | undefined {
   if (!name.startsWith(PREFIX)) return undefined;

@@ -137,6 +137,22 @@ Deno.test("DescribeConfigs of a broker lists listener-prefixed settings, and hid
   }, settings);
 });
 
+Deno.test("DescribeConfigs spells a listener's setting as Kafka does, also if a variable has given it", async () => {
+  const settings = {
+    "listeners": "SASL_PLAINTEXT://:9092",
+    "listener.name.sasl.plaintext.scram.sha.256.connections.max.reauth.ms": "5000",
+  };
+  await withTopic(async (broker) => {
+    const { configs } = await describe(broker, 4, { type: BROKER, name: "0" });
+    assert.deepEqual(
+      configs.filter(({ name }) => name.startsWith("listener.name.")).map(({ name, value }) => [name, value]),
+      [
+        ["listener.name.sasl_plaintext.scram-sha-256.connections.max.reauth.ms", "5000"],
+      ],
+    );
+  }, settings);
+});
+
 Deno.test("DescribeConfigs with an empty broker name returns the dynamic cluster-wide defaults", async () => {
   await withTopic(async (broker) => {
     assert.deepEqual((await describe(broker, 4, { type: BROKER, name: "" })).configs, []);
