@@ -18,7 +18,6 @@ import { resultsBenchmark } from "./benchmarks/results.ts";
 import { rollingRestartBenchmark } from "./benchmarks/rolling_restart.ts";
 import { schemasBenchmark } from "./benchmarks/schemas.ts";
 import { snapshotsBenchmark } from "./benchmarks/snapshots.ts";
-import { springTestsBenchmark } from "./benchmarks/spring_tests.ts";
 import { standbyBenchmark } from "./benchmarks/standby.ts";
 import { testBrokersBenchmark } from "./benchmarks/test_brokers.ts";
 import { volumeTroubleBenchmark } from "./benchmarks/volume_trouble.ts";
@@ -44,7 +43,6 @@ const benchmarks = [
   schemasBenchmark,
   commandsBenchmark,
   testBrokersBenchmark,
-  springTestsBenchmark,
 ];
 
 /** Without a name, or with an unknown one, it lists the benchmarks and fails. */

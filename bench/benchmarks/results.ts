@@ -11,6 +11,7 @@ import { labelOf, resultFiles } from "../results/page.ts";
 import { producerPerf } from "../results/producer_perf.ts";
 import { inThreeRounds, type Measure } from "../results/rows.ts";
 import { local, queues, replicated, start, sync } from "../results/sections.ts";
+import { goTests, springTests } from "../results/test_cycles.ts";
 import { withBrokers } from "../support/brokers.ts";
 import { findTools } from "../support/tools.ts";
 
@@ -26,6 +27,8 @@ const sections: Record<string, Measure> = {
   "busy-failover": inThreeRounds(busyFailover),
   "full-failover": inThreeRounds(fullFailover),
   start,
+  "go-tests": goTests,
+  "spring-tests": springTests,
 };
 
 const FIGURES = "bench/results/figures.json";

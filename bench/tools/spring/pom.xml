@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The Spring tests that `deno task bench spring-tests` times. -->
+<!-- The Spring tests that `deno task bench results spring-tests` times. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <parent>
