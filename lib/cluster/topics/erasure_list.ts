@@ -1,6 +1,6 @@
 /**
  * The cluster's list of erased records, `__cluster/erasures/`: a file for each erasure in each partition, which never
- * changes and outlives its topic. `docs/internals/erasing.md` has the rules.
+ * changes and outlives its topic. `lib/storage/erasure/README.md` has the rules.
  */
 
 import { createHash } from "node:crypto";

@@ -1,5 +1,5 @@
 /**
- * Erases single records from one log, on its leader. `docs/internals/erasing.md` has the rules.
+ * Erases single records from one log, on its leader. `lib/storage/erasure/README.md` has the rules.
  *
  * Invariants: a record is durably listed before any segment changes, and no read returns it from then on. An offset stays
  * pending until its segment is known to lack the record. Calls must not overlap, except for reads.

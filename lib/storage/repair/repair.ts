@@ -1,6 +1,6 @@
 /**
  * The one procedure that records and ends the losses of a log. A takeover runs it before the log is open, and
- * `healing.ts` while the log serves. `docs/internals/lost-records.md` has the rules.
+ * `healing.ts` while the log serves. `lib/storage/repair/README.md` has the rules.
  */
 
 import { difference } from "../../base/offset_range.ts";

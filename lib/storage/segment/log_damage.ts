@@ -1,4 +1,4 @@
-/** What a log knows of its damage. `docs/internals/lost-records.md` says who finds each kind, and what ends it. */
+/** What a log knows of its damage. `lib/storage/repair/README.md` says who finds each kind, and what ends it. */
 
 import { EMPTY } from "../../base/empty.ts";
 import { difference, type OffsetRange, union } from "../../base/offset_range.ts";

@@ -1,5 +1,5 @@
 /**
- * `erased.json`: the records of a partition that nobody may read again. `docs/internals/erasing.md` has the rules.
+ * `erased.json`: the records of a partition that nobody may read again. `lib/storage/erasure/README.md` has the rules.
  *
  * A record is named by its offset and a *stamp*. Which logs have it follows from their histories (`log_history.ts`), and the
  * stamp decides only where those leave a doubt.

@@ -26,13 +26,26 @@ Deno.test("pip installs kaas from a git URL", { ignore: tools === null }, async 
       "${tools}/bin/ruff" check $folders; "${tools}/bin/ruff" format --check $folders; python -m mypy $folders`);
   });
 
+  const [readme] = codeBlocks(readSource("README.md"), "python");
   await t.step("the example, the README's test and all calls work, also with xdist", async () => {
-    const [readme] = codeBlocks(readSource("README.md"), "python");
     Deno.writeTextFileSync(`${project.folder}/test_readme.py`, `from example.shop import Billing\n${readme}`);
     // Side by side, since they mostly wait for their clients' default intervals.
     const runs = ["example", "-n 2 test_calls.py", "test_readme.py"].map((tests) => says(`python -m pytest ${tests}`));
     const totals = (await Promise.all(runs)).map((report) => /\d+ passed/.exec(report)?.[0]);
     assert.deepEqual(totals, ["4 passed", "6 passed", "1 passed"]);
+  });
+
+  await t.step("the README's test fails if its service commits before it has written", async () => {
+    const service = `from example import shop
+class Billing(shop.Billing):
+    def __init__(self, bootstrap):
+        super().__init__(bootstrap)
+        self.commits_before_the_write = True`;
+    Deno.writeTextFileSync(`${project.folder}/test_wrong.py`, `${service}\n${readme}`);
+    assert.match(
+      await says("! python -m pytest test_wrong.py"),
+      /add_fault\(api="Produce", topic="invoices"[^]* 1 failed in /,
+    );
   });
 
   await t.step("under uv run --with an old pytest, each test gets its own verdict, and Ctrl-C is quiet", async () => {

@@ -11,7 +11,7 @@ import { readSource, repositoryFolder, sourceFiles } from "../../support/source/
 
 const MAX_README_BYTES = 8000;
 
-const docs = [...markdownFiles("docs"), "bench/README.md", "bench/results.md", "deploy/README.md"];
+const docs = [...markdownFiles("docs", "lib"), "bench/README.md", "bench/results.md", "deploy/README.md"];
 const allText = docs.map(readSource).join("\n");
 
 function exists(path: string): boolean {
