@@ -23,6 +23,7 @@ export interface TrafficOptions {
 /** Until it has logged in, a broker is known only by its client ID. */
 const BROKERS_CLIENT_ID = "kaas";
 const LOGIN_APIS: readonly string[] = ["ApiVersions", "SaslHandshake", "SaslAuthenticate"];
+const AWAY_FETCH_MS = 10;
 
 export class Traffic implements Hooks {
   readonly policyFor: Hooks["policyFor"];
@@ -83,7 +84,7 @@ export class Traffic implements Hooks {
     this.#noteMember(api, given, own);
     if (api === "CallRegistry") schemaRanges.heard(`${given.method}`, `${given.path}`);
     const { request, context, places } = api === "Fetch"
-      ? readers.fetching(given as FetchRequest, own, topics)
+      ? readers.fetching(this.#noteFetch(given as FetchRequest, own), own, topics)
       : { request: given, context: own, places: this.#placesOf(api, given, own, broker) };
     const summary = { api, clientId: own.clientId ?? "", broker: nodeId, groups: groupsIn(request), memberId, places };
     return await faults.apply({
@@ -111,7 +112,15 @@ export class Traffic implements Hooks {
         memberId ? [memberId] : (request.members as Part[] ?? []).map((one) => `${one.memberId}`),
       );
     } else if (memberId) groups.heard(memberId, clientId ?? "", signal);
-    else if (api === "Fetch") groups.heardFetch(clientId ?? "");
+  }
+
+  /**
+   * Returns the fetch to handle. librdkafka looks for its coordinator on the connection of its fetches. If the answer waits
+   * behind one for longer than the backoff of a commit's retry, that retry makes it begin again, often until its session ends.
+   */
+  #noteFetch(request: FetchRequest, { clientId }: RequestContext): FetchRequest {
+    const isAway = this.options.groups.heardFetch(clientId ?? "");
+    return isAway ? { ...request, maxWaitMs: Math.min(request.maxWaitMs, AWAY_FETCH_MS) } : request;
   }
 
   #placesOf(api: string, request: Part, { connectionState }: RequestContext, { topics }: Broker): Place[] | null {

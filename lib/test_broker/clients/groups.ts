@@ -60,28 +60,29 @@ export class Groups {
 
   /** Notes a member's request. */
   heard(memberId: string, clientId: string, signal: AbortSignal): void {
-    const signals = this.#presences.get(memberId)?.signals ?? [];
+    const { signals = [], graceEndMs = 0, hasLeft } = this.#presences.get(memberId) ?? {};
     if (signals.includes(signal)) return;
+    // A member that was cut off may need several attempts until a connection lasts.
+    const nowMs = systemClock.monotonicMs();
     this.#presences.set(memberId, {
       clientId,
       signals: [...signals.filter(isOpen), signal],
-      graceEndMs: 0,
+      graceEndMs: !hasLeft && nowMs < graceEndMs ? nowMs + GRACE_MS : 0,
       skippedMs: 0,
     });
   }
 
   /**
-   * Notes a fetch. It keeps up the grace of members with that client ID that were cut off, since librdkafka can need
-   * half a minute to dial its coordinator again, and fetches on meanwhile.
+   * Notes a fetch, and returns whether a member with that client ID was cut off and is not back yet. It keeps up their
+   * grace, since librdkafka can need half a minute to dial its coordinator again, and fetches on meanwhile.
    */
-  heardFetch(clientId: string): void {
+  heardFetch(clientId: string): boolean {
     const nowMs = systemClock.monotonicMs();
-    for (const presence of this.#presences.values()) {
-      const isAway = !presence.hasLeft && nowMs < presence.graceEndMs && !presence.signals.some(isOpen);
-      if (isAway && presence.clientId === clientId) {
-        presence.graceEndMs = nowMs + GRACE_MS;
-      }
-    }
+    const away = [...this.#presences.values()].filter((one) =>
+      one.clientId === clientId && !one.hasLeft && nowMs < one.graceEndMs && !one.signals.some(isOpen)
+    );
+    for (const presence of away) presence.graceEndMs = nowMs + GRACE_MS;
+    return away.length > 0;
   }
 
   /** Notes that the test has made something fail. */

@@ -174,6 +174,35 @@ Deno.test("Clients that live on", async (t) => {
     assert.equal(await member.beat(), ErrorCode.NONE);
   });
 
+  await step(
+    "a member that was cut off fetches without waiting, and outlasts clear between two attempts",
+    {},
+    async (kaas) => {
+      using member = await join(kaas, "g", "orders");
+      await kaas.call("addFault", { api: "OffsetCommit", loseResponse: true, times: 1 });
+      await assert.rejects(member.commit(0));
+      using fetcher = await connect(kaas, "member");
+      const topics = [{ topic: "orders", partitions: [{ partition: 0, fetchOffset: 0, currentLeaderEpoch: -1 }] }];
+      await fetcher.call("Fetch", { replicaId: -1, sessionEpoch: -1, minBytes: 1, maxWaitMs: 3600_000, topics }, 11);
+      const beatOnce = async () => {
+        using client = await connect(kaas, "member");
+        const same = { instanceId: null, rackId: null, subscribedTopicRegex: null, serverAssignor: null };
+        const who = { groupId: "g", memberId: member.memberId, memberEpoch: member.epoch, rebalanceTimeoutMs: -1 };
+        const request = { ...same, ...who, subscribedTopicNames: null, topicPartitions: null };
+        return (await client.call("ConsumerGroupHeartbeat", request)).errorCode;
+      };
+      assert.equal(await beatOnce(), ErrorCode.NONE);
+      const clearing = kaas.call("clear");
+      await new Promise((resolve) => setTimeout(resolve, 300));
+      assert.equal(await beatOnce(), ErrorCode.NONE);
+      using back = await connect(kaas, "member");
+      const commit = { groupId: "g", memberId: member.memberId, generationIdOrMemberEpoch: member.epoch, topics: [] };
+      await back.call("OffsetCommit", commit, 9);
+      await clearing;
+      assert.equal(await beatOnce(), ErrorCode.NONE);
+    },
+  );
+
   await step("a topic keeps its ID through a reset, but not through a deletion", {}, async (kaas) => {
     const idOf = async () => JSON.parse(await kaas.admin("topics describe own --json"))[0].topicId;
     const created = () => kaas.call("createTopic", "own").then(idOf);
