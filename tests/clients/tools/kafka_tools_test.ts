@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { type KafkaTool, runTool, tool } from "../../support/clients/kafka_tools.ts";
 import { clientCommand } from "../../support/clients/toolchain.ts";
-import { tryAdmin } from "../../support/processes/admin.ts";
 import {
   brokerIsKaas,
   type BrokerProcess,
@@ -280,8 +279,8 @@ test("kafka-dump-log reads a segment, whose batches are as Kafka writes them", a
   // The tool takes the base offset from the name, which in Kafka is nothing else.
   const file = `${copies.path}/${segments.at(-1)!.split("-")[1]}`;
   const segment = `${folder}/${segments.at(-1)}`;
-  const dump = () => tryAdmin(`dump-segment ${segment}`);
-  await until(async () => (await dump()).out.includes("offsets 2–2"), "the write-back", 90_000);
+  // The last record's key, the length of its value, and that value. `dump-segment` would find it in the write-ahead log too.
+  await until(() => Deno.readTextFileSync(segment).includes("c\x023"), "the write-back", 90_000);
   await Deno.copyFile(segment, file);
   const printed = await tool("kafka-dump-log", ["--files", file, "--print-data-log", "--deep-iteration"]);
   assert.match(printed, /baseOffset: 0 lastOffset: 1 count: 2 .*compresscodec: gzip .*isvalid: true/);
