@@ -55,7 +55,9 @@ Deno.test("A broker under nohup goes on after SIGHUP", { ignore }, async () => {
   assert.match(broker.logs(), /stopping.*SIGTERM/);
 });
 
-Deno.test("A cluster beside the dot files of a removed one uses its write-ahead log", { ignore }, async () => {
+Deno.test("A cluster beside the dot files of a removed one reports them, and uses a write-ahead log of its own", {
+  ignore,
+}, async () => {
   await using cleanup = new AsyncDisposableStack();
   const broker = cleanup.adopt(await startBroker(), (broker) => broker.stop());
   const writeSmallBatches = async () => {
@@ -74,10 +76,10 @@ Deno.test("A cluster beside the dot files of a removed one uses its write-ahead 
   await writeSmallBatches();
   // A busy machine can make syncs slow.
   const { out } = await tryAdmin("health", broker);
-  assert.match(out, /The cluster is (healthy|degraded)/);
-  assert.doesNotMatch(out, /^ +- (?!.* is slow: )/m);
+  assert.match(out, /^ +- .*a former cluster has left records/m);
+  assert.doesNotMatch(out, /^ +- (?!.*( is slow: |a former cluster has left records))/m);
   assert.equal(await broker.terminate(), 0);
-  assert.doesNotMatch(broker.logs().slice(logStart), /"level":"(warn|error)"/);
+  assert.doesNotMatch(broker.logs().slice(logStart), /"level":"(warn|error)"(?!.*a former cluster has left records)/);
 });
 
 Deno.test(
