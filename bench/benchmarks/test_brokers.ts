@@ -4,7 +4,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { Command } from "@commander-js/extra-typings";
-import { bundle, packageFlags } from "../../deploy/build/bundle.ts";
+import { bundledKaas } from "../support/bundled_kaas.ts";
 import { roundsFlag } from "../support/flags.ts";
 import { median, output, secondsOf } from "../support/tools.ts";
 
@@ -62,23 +62,17 @@ export const testBrokersBenchmark = new Command("test-brokers")
   .description("the start and the reset of kaas test-broker")
   .addOption(roundsFlag(7))
   .action(async ({ rounds }) => {
-    const folder = Deno.makeTempDirSync({ dir: ".", prefix: "bench-", suffix: ".tmp" });
-    try {
-      await bundle(folder);
-      const kaas = ["run", ...packageFlags, `${folder}/main.js`];
-      const times = new Map(Object.keys(CASES).map((name) => [name, [] as number[]]));
-      for (let round = 0; round <= rounds; round++) {
-        for (const name of Object.keys(CASES).sort(() => Math.random() - 0.5)) {
-          const measured = await CASES[name](kaas);
-          if (round > 0) times.get(name)!.push(...measured);
-        }
+    using kaas = await bundledKaas();
+    const times = new Map(Object.keys(CASES).map((name) => [name, [] as number[]]));
+    for (let round = 0; round <= rounds; round++) {
+      for (const name of Object.keys(CASES).sort(() => Math.random() - 0.5)) {
+        const measured = await CASES[name](kaas.args);
+        if (round > 0) times.get(name)!.push(...measured);
       }
-      console.log("| Case | ms |\n|---|---:|");
-      for (const [name, all] of times) {
-        const [middle, least, most] = [median(all), Math.min(...all), Math.max(...all)].map(Math.round);
-        console.log(`| ${name} | ${middle} (${least}–${most}) |`);
-      }
-    } finally {
-      Deno.removeSync(folder, { recursive: true });
+    }
+    console.log("| Case | ms |\n|---|---:|");
+    for (const [name, all] of times) {
+      const [middle, least, most] = [median(all), Math.min(...all), Math.max(...all)].map(Math.round);
+      console.log(`| ${name} | ${middle} (${least}–${most}) |`);
     }
   });

@@ -1,9 +1,8 @@
 /** The sections of `bench/results.md` that compare the test broker with kfake and with EmbeddedKafka. */
 
-import { resolve } from "node:path";
-import { bundle, packageFlags } from "../../deploy/build/bundle.ts";
 import { version } from "../../lib/base/version.ts";
 import { MavenArtifact } from "../../tests/support/processes/maven_artifact.ts";
+import { bundledKaas } from "../support/bundled_kaas.ts";
 import { median, output } from "../support/tools.ts";
 import { KAAS } from "./figures.ts";
 import { type Measure, Rows } from "./rows.ts";
@@ -19,23 +18,19 @@ const SPRING_CLASSES = {
 
 export const goTests: Measure = async ({ isSmall }) => {
   const rows = new Rows();
-  const folder = resolve(Deno.makeTempDirSync({ dir: ".", prefix: "bench-", suffix: ".tmp" }));
-  try {
-    await bundle(folder);
-    const kaas = [Deno.execPath(), "run", ...packageFlags, `${folder}/main.js`].map((word) => `'${word}'`).join(" ");
-    Deno.writeTextFileSync(`${folder}/kaas`, `#!/bin/sh\nexec ${kaas} "$@"\n`, { mode: 0o755 });
-    const goTest = [`PATH=${folder}:${Deno.env.get("PATH")}`, "go", "test", "-count=1", "-parallel=8", "-v", "."];
-    // Round 0 fills the code cache of Deno.
-    for (let round = isSmall ? ROUNDS : 0; round <= ROUNDS; round++) {
-      const log = await output("env", goTest, { cwd: "bench/tools/go_tests" });
-      if (round === 0) continue;
-      for (const [, name, fakeMs, kaasMs] of log.matchAll(/^(.+): kfake (\S+) kaas (\S+)$/gm)) {
-        rows.add(KAAS, { name, unit: "ms" }, Number(kaasMs));
-        rows.add("kfake", { name, unit: "ms" }, Number(fakeMs));
-      }
+  using bundled = await bundledKaas();
+  const { folder, args } = bundled;
+  const kaas = [Deno.execPath(), ...args].map((word) => `'${word}'`).join(" ");
+  Deno.writeTextFileSync(`${folder}/kaas`, `#!/bin/sh\nexec ${kaas} "$@"\n`, { mode: 0o755 });
+  const goTest = [`PATH=${folder}:${Deno.env.get("PATH")}`, "go", "test", "-count=1", "-parallel=8", "-v", "."];
+  // Round 0 fills the code cache of Deno.
+  for (let round = isSmall ? ROUNDS : 0; round <= ROUNDS; round++) {
+    const log = await output("env", goTest, { cwd: "bench/tools/go_tests" });
+    if (round === 0) continue;
+    for (const [, name, fakeMs, kaasMs] of log.matchAll(/^(.+): kfake (\S+) kaas (\S+)$/gm)) {
+      rows.add(KAAS, { name, unit: "ms" }, Number(kaasMs));
+      rows.add("kfake", { name, unit: "ms" }, Number(fakeMs));
     }
-  } finally {
-    Deno.removeSync(folder, { recursive: true });
   }
   const note =
     `Each of 40 tests starts a cluster, writes ten records, reads them in a group, and commits. The figure is the suite's time
