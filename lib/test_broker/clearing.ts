@@ -18,13 +18,13 @@ export interface ClearingOptions {
   readonly progress: Progress;
 }
 
-/** How long a group may do nothing before it is no longer waited for. Clients commit every 5 s by default. */
+/** How long a group or a transaction may do nothing before it is no longer waited for. Clients commit every 5 s by default. */
 const PATIENCE_MS = 6000;
 const MAX_FINISHING_MS = 30_000;
 const TIMEOUT_MS = 60_000;
 
 export class Clearing {
-  /** The groups that did not finish the last time, such as that of a test's own consumer, which nobody polls. */
+  /** What did not finish the last time, such as the group of a test's own consumer, which nobody polls. */
   #stalled = new Set<string>();
 
   constructor(private readonly options: ClearingOptions) {}
@@ -44,25 +44,29 @@ export class Clearing {
     progress.beginTest();
   }
 
-  /** What a service does with the records that it has fetched would otherwise show in the next test. */
+  /**
+   * What a service does with the records that it has fetched would otherwise show in the next test. Transactions count too,
+   * since an abort fences the producer, and Kafka Streams begins one even to commit the offset of a marker.
+   */
   async #letFinish(): Promise<void> {
     const { groups, progress } = this.options;
     const startMs = systemClock.monotonicMs();
     let last = { work: "", sinceMs: startMs };
-    let behind: (readonly [groupId: string, lines: string[]])[] = [];
+    let behind: (readonly [name: string, lines: string[]])[] = [];
     await waitFor("for the groups", Infinity, async () => {
       const appended = progress.appendedBytes;
       behind = await Promise.all(
-        groups.list().map(async (group) => [group.groupId, await progress.behind(group)] as const),
+        groups.list().map(async (group) => [`group ${group.groupId}`, await progress.behind(group)] as const),
       );
-      const lines = behind.flatMap(([groupId, lines]) => this.#stalled.has(groupId) ? [] : lines);
+      for (const id of progress.attendedTransactions()) behind.push([`transaction ${id}`, [`${id} is open`]]);
+      const lines = behind.flatMap(([name, lines]) => this.#stalled.has(name) ? [] : lines);
       const nowMs = systemClock.monotonicMs();
       const work = `${appended} ${lines}`;
       if (work !== last.work) last = { work, sinceMs: nowMs };
       if (nowMs > last.sinceMs + PATIENCE_MS || nowMs > startMs + MAX_FINISHING_MS) return [];
       return lines.length > 0 || progress.appendedBytes === appended ? lines : ["records are still being written"];
     });
-    this.#stalled = new Set(behind.flatMap(([groupId, lines]) => lines.length > 0 ? groupId : []));
+    this.#stalled = new Set(behind.flatMap(([name, lines]) => lines.length > 0 ? name : []));
   }
 
   async #abortTransactions(): Promise<void> {

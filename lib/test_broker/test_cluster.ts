@@ -83,6 +83,7 @@ export class TestCluster {
     this.#traffic = new Traffic({
       faults,
       groups,
+      progress: () => this.#progress,
       readers,
       survivors: this.#survivors,
       schemaRanges: this.#schemaRanges,

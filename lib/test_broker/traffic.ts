@@ -7,6 +7,7 @@ import type { AnyHandler, ConnectionState, Reply, RequestContext } from "../netw
 import type { SchemaRanges } from "./brokers/succession.ts";
 import type { Hooks } from "./brokers/test_broker.ts";
 import type { Groups } from "./clients/groups.ts";
+import type { Progress } from "./clients/progress.ts";
 import type { FetchRequest, Readers } from "./clients/readers.ts";
 import type { Survivors } from "./clients/survivors.ts";
 import type { Faults } from "./faults/faults.ts";
@@ -15,6 +16,7 @@ import { groupsIn, type Part, type Place, placesIn, TOPIC_APIS } from "./message
 export interface TrafficOptions {
   readonly faults: Faults;
   readonly groups: Groups;
+  progress(): Progress;
   readonly readers: Readers;
   readonly survivors: Survivors;
   readonly schemaRanges: SchemaRanges;
@@ -82,6 +84,7 @@ export class Traffic implements Hooks {
     if (this.#preparation !== null) await this.#preparation;
     const memberId = given.memberId as string | undefined;
     this.#noteMember(api, given, own);
+    if (given.transactionalId) this.options.progress().heardProducer(`${given.transactionalId}`, own.signal);
     if (api === "CallRegistry") schemaRanges.heard(`${given.method}`, `${given.path}`);
     const { request, context, places } = api === "Fetch"
       ? readers.fetching(this.#noteFetch(given as FetchRequest, own), own, topics)

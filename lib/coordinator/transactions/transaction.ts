@@ -175,7 +175,7 @@ export class Transaction {
 
   /**
    * Handles EndTxn. A retry after completion is `unchanged`. Requesting the opposite outcome, or ending when there is
-   * no transaction, is INVALID_TXN_STATE. In protocol 2, an abort without a transaction succeeds and bumps the epoch.
+   * no transaction, is refused. In protocol 2, an abort without a transaction succeeds and bumps the epoch.
    * @param freshId a new producer id, or null until one is needed
    */
   end(request: EndRequest, freshId: number | null, nowMs: number): TransitionOutcome {
@@ -194,6 +194,8 @@ export class Transaction {
       case "CompleteCommit":
       case "CompleteAbort": {
         const isSame = commits === (this.state === "CompleteCommit");
+        // The coordinator has aborted it, as after a timeout. Clients cannot recover from INVALID_TXN_STATE (KAFKA-20785).
+        if (isRepeat && commits && !isSame) return refused(ErrorCode.PRODUCER_FENCED);
         if (protocol === 1 || isRepeat) {
           return isSame ? this.#leaveMaxEpoch(freshId) : refused(ErrorCode.INVALID_TXN_STATE);
         }

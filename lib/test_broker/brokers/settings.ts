@@ -16,6 +16,7 @@ const DEFAULTS: Given = {
   "listeners": "PLAINTEXT://127.0.0.1:0",
   "registry.listen": "127.0.0.1:0",
   "group.initial.rebalance.delay.ms": 0,
+  "group.streams.initial.rebalance.delay.ms": 0,
   // A busy machine must not make a session expire. A crash is noticed by the closed port and the free lock.
   "broker.session.timeout.ms": 60_000,
   "log.dir.ballast.bytes": 0,

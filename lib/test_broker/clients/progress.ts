@@ -37,8 +37,14 @@ const MAX_EXAMINED = 8;
 export class Progress {
   /** By group and partition: the refused commits that count as done, and from when on. */
   readonly #excused = new Map<string, { readonly offset: number; readonly fromMs: number }>();
+  /** By transactional ID: the connection of the producer's latest request. */
+  readonly #producers = new Map<string, AbortSignal>();
 
   constructor(private readonly options: ProgressOptions) {}
+
+  heardProducer(transactionalId: string, signal: AbortSignal): void {
+    this.#producers.set(transactionalId, signal);
+  }
 
   /** Some clients repeat a refused commit only after their next record, which is no fault of the service. */
   excuse({ groups: [groupId], places }: RequestSummary): void {
@@ -50,6 +56,7 @@ export class Progress {
 
   beginTest(): void {
     this.#excused.clear();
+    for (const [transactionalId, { aborted }] of this.#producers) if (aborted) this.#producers.delete(transactionalId);
     this.options.readers.beginTest();
   }
 
@@ -158,6 +165,12 @@ export class Progress {
 
   openTransactions(): Transaction[] {
     return this.options.brokers.all.flatMap(({ transactions }) => transactions.list().filter(({ isIdle }) => !isIdle));
+  }
+
+  /** Returns the IDs of the open transactions whose producers are still there to end them. */
+  attendedTransactions(): string[] {
+    return this.openTransactions().map(({ transactionalId }) => transactionalId)
+      .filter((transactionalId) => this.#producers.get(transactionalId)?.aborted === false);
   }
 
   #unassigned({ groupId, isStable, members, topics }: LiveGroup, only: string | undefined): string[] {

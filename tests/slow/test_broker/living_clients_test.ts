@@ -106,6 +106,17 @@ Deno.test("Clients that live on", async (t) => {
     assert.ok((await kaas.call("records", { topic: "orders" }))[0].timestamp <= Date.now());
   });
 
+  await step("clear lets a connected producer end its transaction", {}, async (kaas) => {
+    using client = await RawClient.connect(kaas.port);
+    const producer = await transactionalAt(new WireClient(client), "payer");
+    await succeeds(() => producer.produce("orders", 0, ["a"]));
+    const clearing = kaas.call("clear");
+    await new Promise((resolve) => setTimeout(resolve, 500));
+    assert.equal(await producer.end("commit"), ErrorCode.NONE);
+    await clearing;
+    assert.deepEqual(await values(kaas, "orders"), []);
+  });
+
   await step("an open transaction is waited for, hidden, and aborted by clear", {}, async (kaas) => {
     using member = await join(kaas, "g", "orders");
     using client = await RawClient.connect(kaas.port);

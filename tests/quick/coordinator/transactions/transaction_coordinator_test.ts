@@ -219,8 +219,7 @@ Deno.test("An open transaction is aborted at its timeout with a raised epoch, an
     await world.pass(200);
     assert.equal(world.state, "CompleteAbort");
     assert.deepEqual(world.markers, ["abort t/0 by 1"]);
-    const refusal = protocol === 1 ? ErrorCode.PRODUCER_FENCED : ErrorCode.INVALID_TXN_STATE;
-    assert.equal((await world.end(producer, true, protocol)).errorCode, refusal);
+    assert.equal((await world.end(producer, true, protocol)).errorCode, ErrorCode.PRODUCER_FENCED);
     const anew = await world.init();
     assert.deepEqual(anew, { errorCode: ErrorCode.NONE, producerId: producer.producerId, producerEpoch: 2 });
   }

@@ -214,7 +214,8 @@ for (const commits of [true, false]) {
     assert.equal(code(end(transaction, 5, commits, 2)), ErrorCode.CONCURRENT_TRANSACTIONS);
     transaction.complete(1);
     assert.equal(code(end(transaction, 6, commits, 2)), "unchanged");
-    assert.equal(code(end(transaction, 6, !commits, 2)), ErrorCode.INVALID_TXN_STATE);
+    const refusal = commits ? ErrorCode.INVALID_TXN_STATE : ErrorCode.PRODUCER_FENCED;
+    assert.equal(code(end(transaction, 6, !commits, 2)), refusal);
     assert.equal(code(end(transaction, 5, commits, 2)), ErrorCode.PRODUCER_FENCED);
     assert.deepEqual(transaction.identity, { producerId: ID, producerEpoch: 7 });
   });

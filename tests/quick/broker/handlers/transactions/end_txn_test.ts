@@ -81,7 +81,7 @@ for (const protocol of [1, 2] as const) {
     });
   });
 
-  Deno.test(`Transaction version ${protocol}: a retried EndTxn succeeds, the opposite gets INVALID_TXN_STATE`, async () => {
+  Deno.test(`Transaction version ${protocol}: a retried EndTxn succeeds, the opposite is refused`, async () => {
     await withSimulatedBroker(async (broker) => {
       const client = new TransactionalClient(broker, "x", protocol);
       await client.init();
@@ -96,7 +96,8 @@ for (const protocol of [1, 2] as const) {
         assert.equal(await client.end(commits), ErrorCode.NONE);
         assert.deepEqual(client.identity, after, "the repeated request gets the same epoch");
         client.identity = before;
-        assert.equal(await client.end(!commits), ErrorCode.INVALID_TXN_STATE);
+        const refusal = protocol === 2 && !commits ? ErrorCode.PRODUCER_FENCED : ErrorCode.INVALID_TXN_STATE;
+        assert.equal(await client.end(!commits), refusal);
         client.identity = after;
       }
     });
@@ -153,7 +154,7 @@ Deno.test("A timed-out transaction gets a marker, and its producer's EndTxn and 
       await client.produce("t", 1, ["b"]);
       await pass(3_200);
       assert.deepEqual((await fetch(broker)).texts, ["a", "marker"]);
-      assert.equal(await client.end(true), protocol === 1 ? ErrorCode.PRODUCER_FENCED : ErrorCode.INVALID_TXN_STATE);
+      assert.equal(await client.end(true), ErrorCode.PRODUCER_FENCED);
       assert.equal(await client.produce("t", 0, ["late"]), ErrorCode.INVALID_PRODUCER_EPOCH);
       assert.equal(await latest(broker, READ_COMMITTED), 2);
     });
