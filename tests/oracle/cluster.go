@@ -75,7 +75,12 @@ func (s *session) route(r kmsg.Request, on, astray int) sender {
 func (s *session) responsible(r kmsg.Request) int32 {
 	if coordinatorType, keys := coordinatorKeys(r); len(keys) > 0 {
 		find := &kmsg.FindCoordinatorRequest{CoordinatorKey: keys[0], CoordinatorType: coordinatorType}
-		return must(s.to(0, -1)(find, 2)).(*kmsg.FindCoordinatorResponse).NodeID
+		var found *kmsg.FindCoordinatorResponse
+		eventually(func() bool { // with a guess, a request that is meant to go astray could reach the coordinator
+			found = must(s.to(0, -1)(find, 2)).(*kmsg.FindCoordinatorResponse)
+			return !passing[int64(found.ErrorCode)]
+		})
+		return found.NodeID
 	}
 	topics, indexes := valuesOf[string](r, "Topic"), valuesOf[int32](r, "Partition", "Partitions")
 	if len(topics) > 0 && len(indexes) > 0 {
