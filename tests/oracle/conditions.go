@@ -36,7 +36,17 @@ func namesTopicRetention(configs any) bool {
 func (p *pair) conditions(at int, d difference) map[string]bool {
 	step := p.script[at]
 	all := map[string]bool{"Kafka is 3.9": *setupName == "legacy", "Kafka says 0": d.a == int64(0), "kaas says 0": d.b == int64(0), "kaas says now": d.b == int64(now)}
+	for i, earlier := range p.script[:at] {
+		if earlier.is(kmsg.LeaveGroup) && hasRestart(p.script[i+1:at+1]) {
+			left := valuesOf[string](earlier.Req, "MemberID")
+			if slices.ContainsFunc(valuesOf[string](step.Req, "MemberID"), func(id string) bool { return slices.Contains(left, id) }) {
+				all["the member left before a restart"] = true
+			}
+		}
+	}
 	switch r := step.Req.(type) {
+	case *kmsg.ApiVersionsRequest:
+		all["the version is 3"] = step.Version == 3
 	case *kmsg.ProduceRequest:
 		for _, t := range r.Topics {
 			if slices.ContainsFunc(t.Partitions, func(p kmsg.ProduceRequestTopicPartition) bool { return p.Records == nil }) {
