@@ -106,6 +106,15 @@ Deno.test("Clients that live on", async (t) => {
     assert.ok((await kaas.call("records", { topic: "orders" }))[0].timestamp <= Date.now());
   });
 
+  await step("the first member of a streams group gets its tasks at once", {}, async (kaas) => {
+    using client = await connect(kaas);
+    const topology = { subtopologies: [{ subtopologyId: "0", sourceTopics: ["orders"] }] };
+    const tasks = { activeTasks: [], standbyTasks: [], warmupTasks: [] };
+    const member = { groupId: "g", memberId: "m", rebalanceTimeoutMs: 60_000, processId: "p", topology, ...tasks };
+    const { activeTasks } = await client.call("StreamsGroupHeartbeat", member, 0);
+    assert.deepEqual(activeTasks, [{ subtopologyId: "0", partitions: [0] }]);
+  });
+
   await step("clear lets a connected producer end its transaction", {}, async (kaas) => {
     using client = await RawClient.connect(kaas.port);
     const producer = await transactionalAt(new WireClient(client), "payer");
