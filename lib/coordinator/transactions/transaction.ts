@@ -194,7 +194,7 @@ export class Transaction {
       case "CompleteCommit":
       case "CompleteAbort": {
         const isSame = commits === (this.state === "CompleteCommit");
-        // The coordinator has aborted it, as after a timeout. Clients cannot recover from INVALID_TXN_STATE (KAFKA-20785).
+        // The coordinator has aborted it, as after a timeout. Clients cannot recover from INVALID_TXN_STATE.
         if (isRepeat && commits && !isSame) return refused(ErrorCode.PRODUCER_FENCED);
         if (protocol === 1 || isRepeat) {
           return isSame ? this.#leaveMaxEpoch(freshId) : refused(ErrorCode.INVALID_TXN_STATE);
