@@ -1,7 +1,7 @@
 /** kaas as the packages for tests ship it, which starts faster than its sources. */
 
-import { resolve } from "node:path";
 import { bundle, packageFlags } from "../../deploy/build/bundle.ts";
+import { temporaryFolder } from "../../tests/support/volumes/temporary_folder.ts";
 
 export interface BundledKaas extends Disposable {
   /** A temporary folder, which holds the bundle. */
@@ -11,8 +11,7 @@ export interface BundledKaas extends Disposable {
 }
 
 export async function bundledKaas(): Promise<BundledKaas> {
-  const folder = resolve(Deno.makeTempDirSync({ dir: ".", prefix: "bench-", suffix: ".tmp" }));
-  const remove = () => Deno.removeSync(folder, { recursive: true });
+  const { path: folder, remove } = temporaryFolder({ dir: ".", prefix: "bench-", suffix: ".tmp" });
   await bundle(folder).catch((error) => {
     remove();
     throw error;
