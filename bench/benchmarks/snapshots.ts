@@ -6,7 +6,7 @@
  */
 
 import { Command } from "@commander-js/extra-typings";
-import { cloneTopic, createSnapshot } from "../../lib/admin/operations/snapshots.ts";
+import { call } from "../../lib/admin/operations/call.ts";
 import { ClusterClient } from "../../lib/network/client/cluster_client.ts";
 import { buildBatch } from "../../lib/protocol/records/record.ts";
 import { WireClient } from "../../tests/support/brokers/wire_broker.ts";
@@ -48,7 +48,8 @@ export const snapshotsBenchmark = new Command("snapshots")
       for (let at = 0; at < flags.gigabytes * 1000; at++) {
         await wire.append("large", megabyte, { partition: at % LARGE_PARTITIONS });
       }
-      const clone = (round: number) => cloneTopic(client, { topic: "large", newName: `clone-${round}`, groups: [] });
+      const clone = (round: number) =>
+        call(client, "CloneTopic", { topic: "large", newName: `clone-${round}` }, { subject: "clone" });
       row(`Clone ${flags.gigabytes} GB`, await rounds((round) => timed(() => clone(round))));
       const copy = brokers.folder("copy");
       row("Copy them with `cp`, once", [await timed(() => output("cp", ["-r", `${dataFolder}/large`, copy]))]);
@@ -75,7 +76,7 @@ export const snapshotsBenchmark = new Command("snapshots")
         return longestMs;
       };
       const results = await rounds(async () => {
-        const taking = createSnapshot(client, { name: null, topics: ["many"] });
+        const taking = call(client, "CreateSnapshot", { name: null, topics: ["many"] }, { subject: "snapshot" });
         const [totalMs, ackMs] = await Promise.all([timed(() => taking), longestAckDuring(taking)]);
         return { ...await taking, totalMs, ackMs, usualMs: await longestAckDuring(pause(totalMs)) };
       });

@@ -1,9 +1,9 @@
 /** Implements `kaas health` and its support bundle. */
 
-import { backupStatus } from "../../lib/admin/operations/backup.ts";
 import { describeConfigs, describeQuotas, type Resource, ResourceType } from "../../lib/admin/operations/configs.ts";
 import { listGroups } from "../../lib/admin/operations/groups.ts";
 import { clusterHealth, describeHealth } from "../../lib/admin/operations/health.ts";
+import { backupStatus } from "../../lib/admin/operations/snapshots.ts";
 import { brokerStatus } from "../../lib/admin/operations/status.ts";
 import { CommandFailure } from "../../lib/base/command_errors.ts";
 import { exactJson } from "../../lib/base/int64.ts";
@@ -116,7 +116,7 @@ async function supportBundle(client: ClusterClient, health: Health): Promise<str
       settings: await settingsOf({ type: ResourceType.broker, name: String(nodeId) }),
       status: await brokerStatus(client, nodeId),
       partitions,
-      metrics: new TextDecoder().decode(metrics).split("\n").filter((line) => /^\w/.test(line)),
+      metrics: metrics.split("\n").filter((line) => /^\w/.test(line)),
     };
   };
   const topic = async ({ name, partitions }: TopicMetadata) => ({

@@ -1,20 +1,18 @@
 /** Implements `kaas perf`: writes single records and batches, or keyed records at a fixed rate, and reads them back. */
 
-import { requireSuccess } from "../../lib/admin/operations/jobs.ts";
-import { purgeTopic } from "../../lib/admin/operations/snapshots.ts";
+import { planTopicDeletion } from "../../lib/admin/operations/changes/topics.ts";
 import { brokerStatus } from "../../lib/admin/operations/status.ts";
 import { settleAll } from "../../lib/base/async/settle_all.ts";
 import { sleep, systemRandom } from "../../lib/base/clock.ts";
 import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
 import { sizeText, table } from "../../lib/base/text_table.ts";
+import { requireSuccess } from "../../lib/network/client/broker_refusal.ts";
 import { ClusterClient } from "../../lib/network/client/cluster_client.ts";
 import { RecordReader } from "../../lib/network/client/record_reader.ts";
 import { RecordWriter } from "../../lib/network/client/record_writer.ts";
 import { createTopicsRequest, createTopicsResponse } from "../../lib/protocol/messages/create_topics.ts";
-import { deleteTopicsRequest, deleteTopicsResponse } from "../../lib/protocol/messages/delete_topics.ts";
-import { purgeTopicRequest } from "../../lib/protocol/messages/snapshots.ts";
-import { ZERO_UUID } from "../../lib/protocol/schema.ts";
 import { type ConnectedOptions, printResult, withCluster } from "../admin/cluster_options.ts";
+import { linesText } from "../admin/perform.ts";
 import type { CommandContext } from "../command_context.ts";
 
 export interface PerfOptions extends ConnectedOptions {
@@ -60,14 +58,9 @@ export async function perf(context: CommandContext, options: PerfOptions): Promi
       if (context.terminal.errIsTerminal) context.terminal.err(`Measuring with the temporary topic ${name}…\n`);
       printResult(context, options, await measure(client, name, options, stopping.signal), perfText);
     } finally {
-      const request = { topics: [{ name, topicId: ZERO_UUID }], topicNames: [name], timeoutMs };
-      requireSuccess(
-        `topic ${name}`,
-        (await client.controller(deleteTopicsRequest, deleteTopicsResponse, request)).responses[0],
-      );
-      if (await client.serves((await client.nodeIds())[0], purgeTopicRequest)) {
-        await purgeTopic(client, { topic: name });
-      }
+      const plan = await planTopicDeletion(client, { topics: [name], purges: true });
+      const { failures = [] } = await plan.run(() => {});
+      if (failures.length > 0) context.terminal.err(linesText(failures));
     }
   });
 }

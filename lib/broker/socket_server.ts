@@ -14,7 +14,7 @@ import { Dispatcher } from "../network/server/dispatcher.ts";
 import { FrameBuffers } from "../network/server/frame_buffers.ts";
 import type { Authentication } from "../security/authentication/authentication.ts";
 import type { GuardedDisk } from "../volume/isolation/guarded_disk.ts";
-import { elementLimit } from "./client_limits.ts";
+import { elementLimit } from "./handlers/shared/element_limit.ts";
 import { closeIfVolumeHangs } from "./handlers/shared/routing.ts";
 import type { Broker } from "./handlers/shared/served_broker.ts";
 import { handlersOf } from "./handlers/table.ts";

@@ -2,7 +2,6 @@
 
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { RegistryClient } from "../admin/schemas/client.ts";
 import { shellWord } from "../base/advice.ts";
 import { settleAll } from "../base/async/settle_all.ts";
 import { systemClock } from "../base/clock.ts";
@@ -288,7 +287,7 @@ export class TestCluster {
     return {
       brokers: this.#brokers,
       leaders: this.#leaders(),
-      registry: () => hasSchemas() ? RegistryClient.of(this.#client) : null,
+      registry: () => hasSchemas() ? this.#client.registry : null,
     };
   }
 
@@ -310,7 +309,7 @@ export class TestCluster {
       if (caCertificate !== "") writeFileSync(this.#caFile, caCertificate);
       if (acls.length > 0) await this.#brokers.setAcls(acls);
       await this.#loadFixtures();
-      await this.#schemaRanges.skip(RegistryClient.of(this.#client));
+      await this.#schemaRanges.skip(this.#client.registry);
     });
   }
 
@@ -324,7 +323,7 @@ export class TestCluster {
     const { topics } = this.#fixtures ?? this.initial;
     const missing = topics.filter(({ name }) => this.#brokers.partitionsOf(name).length === 0);
     await settleAll(missing.map((topic) => this.createTopic(topic)));
-    await this.#fixtures?.load(this.#leaders(), RegistryClient.of(this.#client));
+    await this.#fixtures?.load(this.#leaders(), this.#client.registry);
   }
 
   /** A fetch that is already waiting would pass a new rule by, and deliver the next record. */

@@ -93,6 +93,7 @@ const CLUSTER_ENTRIES = {
   "brokers": { backup: "none" },
   "changes": { backup: "none" },
   "cluster.json": { backup: "none" },
+  "confirmations": { backup: "none" },
   "controller.lease": { backup: "none" },
   "controllers": { backup: "none" },
   "drains": { backup: "none" },

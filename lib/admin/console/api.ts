@@ -3,17 +3,18 @@
  * with `{ error }`. Times are in ms since 1970, and rates are per second. Null means unknown, or not permitted.
  */
 
+import type { Output as BrokerOutput } from "../../operations/table.ts";
 import type { Acl, AclOperation, ResourceKind } from "../../security/authorization/acl.ts";
+import type { RecoveryChanges, RecoveryQueries } from "./recovery_api.ts";
 
 /** Operations that change nothing. */
-export interface Queries {
+export interface Queries extends RecoveryQueries {
   account(input: Nothing): Account;
   may(input: Need): boolean;
   cluster(input: Nothing): Cluster;
   health(input: Nothing): Health;
   planRebalance(input: RebalanceParams): RebalancePlan;
   volume(input: Nothing): Volume;
-  backup(input: Nothing): BackupStatus;
   topics(input: Nothing): TopicSummary[];
   topic(input: { topic: string }): Topic;
   offsets(input: { topic: string; partitions: number[] }): OffsetRange[];
@@ -34,8 +35,6 @@ export interface Queries {
   subject(input: { subject: string }): Subject;
   /** Each line begins with "+", "-" or a space. */
   schema(input: { subject: string; version: number; comparedWith: number }): SubjectSummary & { lines: string[] };
-  deletedTopics(input: Nothing): DeletedTopic[];
-  snapshots(input: Nothing): Snapshot[];
   users(input: Nothing): User[];
   quotas(input: Nothing): Quota[];
   /** All ACLs, or those that cover a topic. Null if the brokers have no authorizer. */
@@ -45,9 +44,10 @@ export interface Queries {
 
 /**
  * The inputs of operations that change something. A read-only console refuses them. `api/NAME/preview` changes nothing, and
- * returns a {@link Preview}. `api/NAME` takes its `params` with its `state`, and returns an {@link Outcome}.
+ * returns a {@link Preview}. `api/NAME` takes its `params` with its `state`, and returns an {@link Outcome}. While
+ * the change runs, it answers with the status 202, and is asked again.
  */
-export interface Changes {
+export interface Changes extends RecoveryChanges {
   drain: { nodeId: number };
   cancelDrain: { nodeId: number };
   forgetBroker: { nodeId: number };
@@ -63,18 +63,6 @@ export interface Changes {
     search?: Pick<Search, "filter" | "filterIn" | "from" | "at" | "timeZone" | "nowMs">;
     gaps?: { undecodedRecords: number; reasons: string[] };
   };
-  undeleteTopic: {
-    topic: string;
-    topicId: string;
-    newName: string;
-    replaces?: boolean;
-    settings?: Record<string, string>;
-  };
-  purgeTopic: { topic: string; topicId: string };
-  createSnapshot: { name: string | null; topics: string[] | null };
-  deleteSnapshot: { snapshot: string };
-  cloneTopic: { snapshot: string; topic: string; newName: string; settings?: Record<string, string> };
-  restoreTopic: { snapshot: string; topic: string };
   alterSetting: SettingsOwner & { setting: string; value: string | null };
   produce: {
     topic: string;
@@ -87,16 +75,6 @@ export interface Changes {
   deleteGroup: { group: string };
   abortTransaction: Pick<Transaction, "transactionalId" | "startedAtMs">;
   abortHanging: TopicPartition & { startOffset: number };
-  runBackup: { acceptsLosses: boolean };
-  /** `backup` is a base backup, or null for the latest state. */
-  verifyBackup: { backup: string | null };
-  restoreBackedUpTopic: {
-    backup: string | null;
-    topic: string;
-    newName: string;
-    settings?: Record<string, string>;
-    acceptsLosses: boolean;
-  };
   setPassword: { user: string; password: string; isNew: boolean };
   deleteUser: { user: string };
   /** In `holder`, `*` is the default. */
@@ -111,7 +89,9 @@ export interface Preview {
   effects: readonly string[];
   params: object;
   /** Goes back with the confirmation. A preview with an `estimate` gets old by itself. */
-  state: { id: string; subject: string; digest: string; estimate: number | null };
+  state: { digest: string; estimate: number | null };
+  /** Goes back in the header `kaas-confirmation`. Any broker's console answers a repeated ID with the first outcome. */
+  id: string;
   /** How it differs from the preview whose state was sent along. */
   changes: readonly string[];
 }
@@ -371,16 +351,7 @@ export interface SearchStep {
   heldBack?: number;
 }
 
-export interface Client {
-  user: string;
-  clientId: string;
-  address: string;
-  library: string;
-  bytesInPerSecond: number;
-  bytesOutPerSecond: number;
-  throttleMs: number;
-  topics: readonly string[];
-}
+export type Client = BrokerOutput<"DescribeClients">[number];
 
 export interface GroupSummary {
   name: string;
@@ -453,40 +424,6 @@ export interface SubjectSummary {
 export interface Subject {
   versions: number[];
   compatibility: string;
-}
-
-export interface DeletedTopic {
-  name: string;
-  topicId: string;
-  partitionCount: number;
-  deletedMs: number;
-  expiresMs: number;
-  deletedBy: string | null;
-  /** -1 unless several have the name. */
-  bytes: number;
-}
-
-export interface Snapshot {
-  id: string;
-  name: string | null;
-  kind: string;
-  takenMs: number;
-  isOfCluster: boolean;
-  topics: string[];
-  bytes: number;
-}
-
-export interface BackupStatus {
-  /** Null if backups are off. */
-  url: string | null;
-  intervalMs: number;
-  ageMs: number | null;
-  /** Oldest first. */
-  backups: { id: string; takenMs: number; bytes: number }[];
-  running: string[];
-  problems: string[];
-  notes: string[];
-  neededUrls: string[];
 }
 
 export interface User {

@@ -1,7 +1,7 @@
 /** Reads and changes ACLs, through a broker or on the volume. */
 
 import { tableLines } from "../../base/text_table.ts";
-import { BrokerRefusal } from "../../network/client/broker_refusal.ts";
+import { BrokerRefusal, requireSuccess } from "../../network/client/broker_refusal.ts";
 import type { ClusterClient } from "../../network/client/cluster_client.ts";
 import {
   createAclsRequest,
@@ -16,7 +16,6 @@ import type { AclStore } from "../../security/authorization/acl_store.ts";
 import { type AclPolicy, AclTable, superUsersOf } from "../../security/authorization/acl_table.ts";
 import { aclFromWire, aclToWire, filterToWire } from "../../security/authorization/acl_wire.ts";
 import { type BrokerSettings, describeBrokerConfigs } from "./configs.ts";
-import { requireSuccess } from "./jobs.ts";
 
 export interface BrokerPolicy extends AclPolicy {
   readonly isTrial: boolean;

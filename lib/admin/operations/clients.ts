@@ -2,14 +2,13 @@
 
 import { brokerIdOf } from "../../cluster/membership/worker_ids.ts";
 import type { ClusterClient } from "../../network/client/cluster_client.ts";
-import { describeClientsRequest, describeClientsResponse } from "../../protocol/messages/describe_clients.ts";
-import type { ValueOf } from "../../protocol/schema.ts";
-import { requireSuccess } from "./jobs.ts";
+import type { Output } from "../../operations/table.ts";
+import { call } from "./call.ts";
 import { existingTopics } from "./partitions.ts";
 import { nullIfUnreachable } from "./status.ts";
 
-/** A client's traffic on all brokers together; see `describe_clients.ts`. */
-export type ListedClient = ValueOf<typeof describeClientsResponse>["clients"][number];
+/** A client's traffic on all brokers together. */
+export type ListedClient = Output<"DescribeClients">[number];
 
 export interface ClientList {
   /** The busiest first. */
@@ -22,7 +21,11 @@ export interface ClientList {
 export async function listClients(client: ClusterClient, topic: string | null): Promise<ClientList> {
   if (topic !== null) await existingTopics(client, [topic]);
   const nodeIds = await client.nodeIds();
-  const answers = await Promise.all(nodeIds.map((nodeId) => nullIfUnreachable(clientsOf(client, nodeId, topic))));
+  const answers = await Promise.all(
+    nodeIds.map((nodeId) =>
+      nullIfUnreachable(call(client, "DescribeClients", { topic }, { subject: "clients", to: nodeId }))
+    ),
+  );
   const parts = Map.groupBy(
     answers.flatMap((one) => one ?? []),
     ({ user, clientId, address, library }) => JSON.stringify([user, clientId, address, library]),
@@ -42,10 +45,4 @@ export async function listClients(client: ClusterClient, topic: string | null): 
   });
   const missing = new Set(nodeIds.filter((_, at) => answers[at] === null).map(brokerIdOf));
   return { clients: clients.sort(busiest), missing: [...missing] };
-}
-
-async function clientsOf(client: ClusterClient, nodeId: number, topic: string | null): Promise<ListedClient[] | null> {
-  if (!await client.serves(nodeId, describeClientsRequest)) return null;
-  const reply = await client.node(nodeId, describeClientsRequest, describeClientsResponse, { topic });
-  return requireSuccess("clients", reply).clients;
 }

@@ -4,7 +4,7 @@ import { CommandFailure } from "../../base/command_errors.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import { tableLines } from "../../base/text_table.ts";
 import { withoutUnit } from "../../base/units.ts";
-import { BrokerRefusal } from "../../network/client/broker_refusal.ts";
+import { BrokerRefusal, requireSuccess } from "../../network/client/broker_refusal.ts";
 import type { ClusterClient } from "../../network/client/cluster_client.ts";
 import { alterClientQuotasRequest, alterClientQuotasResponse } from "../../protocol/messages/alter_client_quotas.ts";
 import {
@@ -16,7 +16,6 @@ import {
   incrementalAlterConfigsRequest,
   incrementalAlterConfigsResponse,
 } from "../../protocol/messages/incremental_alter_configs.ts";
-import { requireSuccess } from "./jobs.ts";
 
 /** Kafka's config resource types. */
 export const ResourceType = { topic: 2, broker: 4, group: 32 } as const;

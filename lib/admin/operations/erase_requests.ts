@@ -1,26 +1,18 @@
-/** Has the brokers erase records; see `lib/protocol/messages/erase_records.ts`. */
+/** Has the brokers erase records. Both operations are safe to repeat. */
 
 import { retry } from "../../base/async/retry.ts";
-import { sleep, systemClock } from "../../base/clock.ts";
+import { systemClock } from "../../base/clock.ts";
 import { ErrorCode, isRetriable } from "../../base/errors.ts";
 import type { TopicPartition } from "../../base/topic_partition.ts";
 import { BrokerRefusal } from "../../network/client/broker_refusal.ts";
 import { type ClusterClient, isMoving } from "../../network/client/cluster_client.ts";
-import { CLIENT_BACKOFF, type Leaders } from "../../network/client/leaders.ts";
+import { CLIENT_BACKOFF } from "../../network/client/leaders.ts";
 import { partitionKey } from "../../partition_state.ts";
-import {
-  eraseRecordsRequest,
-  eraseRecordsResponse,
-  finishErasureRequest,
-  finishErasureResponse,
-} from "../../protocol/messages/erase_records.ts";
+import { call, isKaas } from "./call.ts";
 import { forEachItem, type Progress } from "./changes/plan.ts";
-import { requireSuccess } from "./jobs.ts";
-
-/** A broker waits before it answers that it is not done. This only keeps one that does not from being flooded. */
-const PAUSE_MS = 50;
 
 export interface EraseOrder extends TopicPartition {
+  readonly topicId: string;
   readonly offsets: readonly number[];
   readonly includesDeleted?: boolean;
 }
@@ -38,28 +30,23 @@ interface Answers {
   readonly failures: string[];
 }
 
-/** Returns the live brokers that cannot erase: those of an older kaas, or of Kafka. */
-export async function brokersWithoutErasure(client: ClusterClient): Promise<number[]> {
-  const nodeIds: number[] = [];
-  for (const nodeId of await client.nodeIds()) {
-    if (!await client.serves(nodeId, eraseRecordsRequest)) nodeIds.push(nodeId);
-  }
-  return nodeIds;
+/** Resolves to false for Apache Kafka. @throws {OtherRelease} if a broker could not take part */
+export async function canErase(client: ClusterClient): Promise<boolean> {
+  return (await Array.fromAsync(await client.nodeIds(), (nodeId) => isKaas(client, nodeId))).every(Boolean);
 }
 
 /** Changes nothing. Returns what would go, or why not. */
-export function tryErasure(leaders: Leaders, orders: readonly EraseOrder[]): Promise<Answers> {
-  return askLeaders(leaders, orders, true, () => {});
+export function tryErasure(client: ClusterClient, orders: readonly EraseOrder[]): Promise<Answers> {
+  return askLeaders(client, orders, true, () => {});
 }
 
 /** Erases, and waits until no live file has the bytes. That holds only if there are no failures. */
 export async function erase(
   client: ClusterClient,
-  leaders: Leaders,
   orders: readonly EraseOrder[],
   progress: Progress,
 ): Promise<Answers> {
-  const { erased, failures } = await askLeaders(leaders, orders, false, progress);
+  const { erased, failures } = await askLeaders(client, orders, false, progress);
   progress("emptying the write-ahead logs");
   const topics = [...new Set(erased.map(({ topic }) => topic))];
   const unfinished = await finishEverywhere(client, topics).catch((error: Error) => [error.message]);
@@ -77,40 +64,32 @@ export function joined(first: Erased, second: Pick<Erased, "offsets" | "cutFiles
 }
 
 /**
- * Takes one partition at a time, because a broker keeps an outcome only briefly for a client that does not ask. A refusal
- * does not stop the others. A timeout does, since each might take as long.
+ * Takes one partition at a time. A refusal does not stop the others. A timeout does, since each might take as long.
  */
 async function askLeaders(
-  leaders: Leaders,
+  client: ClusterClient,
   orders: readonly EraseOrder[],
   validateOnly: boolean,
   progress: Progress,
 ): Promise<Answers> {
   const answers: Answers = { erased: [], failures: [] };
+  const leaders = client.leaders();
   for (const order of orders) {
     progress(`erasing in ${partitionKey(order)}`);
     try {
-      answers.erased.push(await askUntilDone(leaders, order, validateOnly));
+      const { topic, topicId, partition, offsets, includesDeleted } = order;
+      await leaders.ask([order], async (to) => {
+        const input = { topic, partition, offsets, includesDeleted, validateOnly };
+        const options = { subject: partitionKey(order), to, conditions: [{ name: topic, topicId }] };
+        answers.erased.push({ topic, partition, ...await call(client, "EraseRecords", input, options) });
+        return [];
+      });
     } catch (error) {
       answers.failures.push(failureText(order, error as Error));
       if (!(error instanceof BrokerRefusal) || isRetriable(error.code)) break;
     }
   }
   return answers;
-}
-
-async function askUntilDone(leaders: Leaders, order: EraseOrder, validateOnly: boolean): Promise<Erased> {
-  const { topic, partition, offsets, includesDeleted = false } = order;
-  const request = { topic, partition, offsets, includesDeleted, validateOnly };
-  for (;; await sleep(systemClock, PAUSE_MS)) {
-    let erased: Erased | undefined;
-    await leaders.ask([order], async (nodeId) => {
-      const reply = await leaders.brokers.node(nodeId, eraseRecordsRequest, eraseRecordsResponse, request);
-      if (reply.isDone) erased = { topic, partition, offsets: reply.offsets, cutFiles: reply.cutFiles };
-      return [{ key: order, errorCode: reply.errorCode, errorMessage: reply.errorMessage }];
-    });
-    if (erased !== undefined) return erased;
-  }
 }
 
 function failureText({ topic, offsets }: EraseOrder, error: Error): string {
@@ -128,16 +107,13 @@ async function finishEverywhere(client: ClusterClient, topics: readonly string[]
   // A broker may have joined during a long rewrite.
   await client.metadata([]);
   const { failures } = await forEachItem(await client.nodeIds(), async (nodeId) => {
-    for (const topic of topics) while (!await isFinished(client, nodeId, topic)) await sleep(systemClock, PAUSE_MS);
+    for (const topic of topics) await finish(client, nodeId, topic);
   });
   return failures;
 }
 
-function isFinished(client: ClusterClient, nodeId: number, topic: string): Promise<boolean> {
-  return retry(systemClock, async () => {
-    const reply = await client.node(nodeId, finishErasureRequest, finishErasureResponse, { topic });
-    return requireSuccess(`broker ${nodeId}`, reply, "Delete").isDone;
-  }, {
+function finish(client: ClusterClient, to: number, topic: string): Promise<null> {
+  return retry(systemClock, () => call(client, "FinishErasure", { topic }, { subject: `broker ${to}`, to }), {
     backoff: CLIENT_BACKOFF,
     timeoutMs: client.timeoutMs,
     isRetriable: (error) => error instanceof BrokerRefusal && isMoving(error.code),

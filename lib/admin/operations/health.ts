@@ -9,11 +9,10 @@ import { brokerRows, stateOfBroker } from "../../cluster/membership/cluster_repo
 import { brokerIdOf } from "../../cluster/membership/worker_ids.ts";
 import { BrokerRefusal, isDenial } from "../../network/client/broker_refusal.ts";
 import { ClusterClient, type TopicMetadata } from "../../network/client/cluster_client.ts";
-import { describeHealthRequest, describeHealthResponse } from "../../protocol/messages/operations.ts";
-import type { InputOf } from "../../protocol/schema.ts";
-import { backupStatus } from "./backup.ts";
-import { requireSuccess } from "./jobs.ts";
+import type { Input, Output } from "../../operations/table.ts";
+import { call, OtherRelease } from "./call.ts";
 import { servedBrokers } from "./served_cluster.ts";
+import { backupStatus } from "./snapshots.ts";
 import { nullIfUnreachable } from "./status.ts";
 import { topicUsage } from "./topic_usage.ts";
 
@@ -67,15 +66,12 @@ export interface HealthReason {
 }
 
 /** Returns what a broker says of itself. @throws {BrokerRefusal | CommandFailure} */
-export async function describeHealth(
+export function describeHealth(
   client: ClusterClient,
   nodeId: number,
-  wanted: InputOf<typeof describeHealthRequest> = {},
-) {
-  return requireSuccess(
-    `broker ${nodeId}`,
-    await client.node(nodeId, describeHealthRequest, describeHealthResponse, wanted),
-  );
+  wanted: Input<"DescribeHealth"> = {},
+): Promise<Output<"DescribeHealth">> {
+  return call(client, "DescribeHealth", wanted, { subject: `broker ${nodeId}`, to: nodeId });
 }
 
 /**
@@ -86,9 +82,16 @@ export async function clusterHealth(client: ClusterClient) {
   const { topics, controllerId, brokers: listed } = await client.metadata(null);
   const nodes = await servedBrokers(client);
   const up = nodes.filter(({ state }) => state === "up");
-  const answers = await Promise.all(up.map(({ nodeId }) => nullIfUnreachable(describeHealth(client, nodeId))));
+  // During a rolling upgrade, a broker of the other release serves clients, but tells nothing.
+  const others = new Map<number, string>();
+  const ask = (nodeId: number) =>
+    describeHealth(client, nodeId).catch((error) => {
+      if (error instanceof OtherRelease) others.set(nodeId, error.message);
+      throw error;
+    });
+  const answers = await Promise.all(up.map(({ nodeId }) => nullIfUnreachable(ask(nodeId))));
   const reports = answers.flatMap((answer, at) => answer === null ? [] : { ...answer, nodeId: up[at].nodeId });
-  const answering = new Set(reports.map(({ nodeId }) => nodeId));
+  const answering = new Set([...reports.map(({ nodeId }) => nodeId), ...others.keys()]);
 
   const reasons: HealthReason[] = [];
   const add = (verdict: HealthReason["verdict"], check: string, nodeId: number | null, text: string) => {
@@ -111,6 +114,7 @@ export async function clusterHealth(client: ClusterClient) {
       : `is down; if it is gone for good, run kaas forget ${brokerIdOf(nodeId)}`;
     add(coordinators ? "unavailable" : "degraded", "brokers", nodeId, `broker ${nodeId} ${what}`);
   }
+  for (const [nodeId, text] of others) add("degraded", "release", nodeId, `not checked: ${text}`);
   const problems = reports.flatMap(({ nodeId, problems }) => problems.map((one) => ({ ...one, nodeId })));
   // Brokers share the volume, but each has its own figures for it, which follow the colon.
   const alike = Map.groupBy(problems, ({ check, text }) => check === "volume" ? text.split(": ")[0] : text);
@@ -132,7 +136,7 @@ export async function clusterHealth(client: ClusterClient) {
     const largest = await largestTopics(client, topics);
     if (largest.length > 0) add("healthy", "volume", null, `the largest topics are ${largest.join(", ")}`);
   }
-  if (answering.has(controllerId)) {
+  if (reports.some(({ nodeId }) => nodeId === controllerId)) {
     for (const { verdict, text } of await backupReasons(client)) add(verdict, "backup", null, text);
   }
 

@@ -5,7 +5,7 @@ import { formatAddress } from "../../base/ip_address.ts";
 import type { Placement } from "../../cluster/controller/placement.ts";
 import { type BrokerRow, REPORT_KEY, type ReportEntry } from "../../cluster/membership/cluster_report.ts";
 import { brokerIdOf } from "../../cluster/membership/worker_ids.ts";
-import { BrokerRefusal } from "../../network/client/broker_refusal.ts";
+import { BrokerRefusal, requireSuccess } from "../../network/client/broker_refusal.ts";
 import type { ClusterClient } from "../../network/client/cluster_client.ts";
 import { partitionKey } from "../../partition_state.ts";
 import { describeClusterRequest, describeClusterResponse } from "../../protocol/messages/describe_cluster.ts";
@@ -14,17 +14,10 @@ import {
   listPartitionReassignmentsRequest,
   listPartitionReassignmentsResponse,
 } from "../../protocol/messages/list_partition_reassignments.ts";
-import {
-  drainBrokerRequest,
-  drainBrokerResponse,
-  rebalanceRequest,
-  rebalanceResponse,
-} from "../../protocol/messages/operations.ts";
 import { unregisterBrokerRequest, unregisterBrokerResponse } from "../../protocol/messages/unregister_broker.ts";
-import type { ValueOf } from "../../protocol/schema.ts";
+import { call } from "./call.ts";
 import { type ClusterSummary, countBrokers, type PartitionRow } from "./cluster_rows.ts";
 import { ResourceType } from "./configs.ts";
-import { requireSuccess } from "./jobs.ts";
 
 /** Returns all partitions, sorted by topic and index. @throws {CommandFailure} */
 export async function servedPartitions(client: ClusterClient): Promise<PartitionRow[]> {
@@ -89,12 +82,9 @@ export async function servedSummary(client: ClusterClient): Promise<ClusterSumma
 
 /** Drains and rebalances through any broker. */
 export function servedPlacement(client: ClusterClient): Placement {
-  const resultOf = (subject: string, reply: ValueOf<typeof rebalanceResponse>) =>
-    JSON.parse(new TextDecoder().decode(requireSuccess(subject, reply).result));
   return {
-    drain: async (params) =>
-      resultOf(`broker ${params.nodeId}`, await client.any(drainBrokerRequest, drainBrokerResponse, params)),
-    rebalance: async (params) => resultOf("cluster", await client.any(rebalanceRequest, rebalanceResponse, params)),
+    drain: (params) => call(client, "DrainBroker", params, { subject: `broker ${params.nodeId}` }),
+    rebalance: (params) => call(client, "Rebalance", params, { subject: "cluster" }),
   };
 }
 

@@ -3,29 +3,29 @@
 import { finishesWithin, systemClock } from "../../base/clock.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
 import { errorName } from "../../base/errors.ts";
-import { type Int64 } from "../../base/int64.ts";
-import { type TopicPartition } from "../../base/topic_partition.ts";
+import type { Int64 } from "../../base/int64.ts";
+import type { TopicPartition } from "../../base/topic_partition.ts";
 import { BrokerRefusal } from "../../network/client/broker_refusal.ts";
 import type { ClusterClient } from "../../network/client/cluster_client.ts";
 import { EARLIEST, LATEST, offsetsAt } from "../../network/client/offsets.ts";
+import type { Input, Output } from "../../operations/table.ts";
 import { partitionKey } from "../../partition_state.ts";
-import { describeLagRequest, describeLagResponse, MAX_LAG_POSITIONS } from "../../protocol/messages/describe_lag.ts";
-import { describeStatusRequest, describeStatusResponse } from "../../protocol/messages/describe_status.ts";
-import type { InputOf, ValueOf } from "../../protocol/schema.ts";
+import { MAX_LAG_POSITIONS } from "../../protocol/messages/describe_lag.ts";
+import { call, isKaas } from "./call.ts";
 
 const TIMEOUT_MS = 5000;
 
-/** Rates, moves, data folders and lag of one broker; see `describe_status.ts`. */
-export type BrokerStatus = ValueOf<typeof describeStatusResponse>;
+/** Rates, moves, data folders and lag of one broker. */
+export type BrokerStatus = Output<"DescribeStatus">;
 
-/** Returns a broker's status; null if it does not have the API. @throws {CommandFailure} */
+/** Returns a broker's status; null for Apache Kafka. @throws {CommandFailure} */
 export async function brokerStatus(
   client: ClusterClient,
   nodeId: number,
-  wanted: InputOf<typeof describeStatusRequest> = {},
+  wanted: Input<"DescribeStatus"> = {},
 ): Promise<BrokerStatus | null> {
-  if (!await client.serves(nodeId, describeStatusRequest)) return null;
-  return await client.node(nodeId, describeStatusRequest, describeStatusResponse, wanted);
+  if (!await isKaas(client, nodeId)) return null;
+  return await call(client, "DescribeStatus", wanted, { subject: `broker ${nodeId}`, to: nodeId });
 }
 
 /** Returns the answer, or null if the broker or its coordinator cannot be reached in time. @throws {BrokerRefusal} */
@@ -56,7 +56,7 @@ export interface PartitionUsage extends TopicPartition {
 }
 
 type Position = TopicPartition & { readonly offset?: Int64 };
-type Probed = ValueOf<typeof describeLagResponse>["results"][number];
+type Probed = Output<"DescribeLag">[number];
 
 /**
  * Asks the leaders about partitions, which opens none of them. It does not wait for a missing leader, so that a listing
@@ -105,7 +105,6 @@ async function probeLeader(
   isUsageOnly: boolean,
   results: Map<Position, Probed>,
 ): Promise<void> {
-  if (!await nullIfUnreachable(client.serves(nodeId, describeLagRequest))) return;
   const isIncomplete = ({ highWatermark, lag, lagMs, sizeBytes }: Probed): boolean =>
     isUsageOnly ? sizeBytes < 0 : lag < 0 ? highWatermark < 0 : lagMs < 0;
   for (let from = 0; from < led.length; from += MAX_LAG_POSITIONS) {
@@ -116,10 +115,10 @@ async function probeLeader(
         { topic, partition, offset: Math.min(Number(offset), Number.MAX_SAFE_INTEGER) }
       ));
       const reply = await nullIfUnreachable(
-        client.node(nodeId, describeLagRequest, describeLagResponse, { positions, isUsageOnly }),
+        call(client, "DescribeLag", { positions, isUsageOnly }, { subject: `broker ${nodeId}`, to: nodeId }),
       );
       if (reply === null) return;
-      left.forEach((position, at) => results.set(position, reply.results[at]));
+      left.forEach((position, at) => results.set(position, reply[at]));
       before = left.length;
       left = left.filter((position) => isIncomplete(results.get(position)!));
     }

@@ -5,7 +5,7 @@ import { counted } from "../../base/counted.ts";
 import type { Leaders } from "../../network/client/leaders.ts";
 import { RecordReader } from "../../network/client/record_reader.ts";
 import { partitionKey } from "../../partition_state.ts";
-import { MAX_ERASED_RECORDS } from "../../protocol/messages/erase_records.ts";
+import { MAX_ERASED_RECORDS } from "../../storage/side_files/erased_records.ts";
 import type { ErasureTarget, Matches, OffsetSearch } from "../operations/changes/erase_records.ts";
 import { shortList } from "../operations/changes/plan.ts";
 import type { RecordDecoder } from "../schemas/record_decoder.ts";

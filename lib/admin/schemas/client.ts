@@ -4,7 +4,6 @@ import { Buffer } from "node:buffer";
 import { CommandFailure } from "../../base/command_errors.ts";
 import { errorText } from "../../base/observability/logger.ts";
 import type { ClusterClient } from "../../network/client/cluster_client.ts";
-import { callRegistryRequest, callRegistryResponse } from "../../protocol/messages/schema_registry.ts";
 import {
   CONTENT_TYPE,
   ignoreMissing,
@@ -18,6 +17,7 @@ import {
 } from "../../registry/api.ts";
 import type { SchemaSource } from "../../registry/formats/parsed_schema.ts";
 import { referencedSubject } from "../../registry/subjects.ts";
+import { call } from "../operations/call.ts";
 
 const PAGE_SIZE = 1000;
 
@@ -35,17 +35,11 @@ export function restPath(parts: TemplateStringsArray, ...values: (string | numbe
 
 /** Methods throw {@link RegistryError} for a refusal, and `CommandFailure` or `KafkaError` without an answer. */
 export class RegistryClient {
-  private constructor(private readonly send: (call: RegistryCall) => Promise<RegistryReply>) {}
+  constructor(private readonly send: (call: RegistryCall) => Promise<RegistryReply>) {}
 
   /** Uses the address and the credentials of a Kafka client. */
-  static of(client: Pick<ClusterClient, "any">): RegistryClient {
-    return new RegistryClient(async (call) => {
-      const { status, body } = await client.any(callRegistryRequest, callRegistryResponse, {
-        ...call,
-        body: Buffer.from(call.body),
-      });
-      return { status, body: Buffer.from(body).toString() };
-    });
+  static of(client: ClusterClient): RegistryClient {
+    return new RegistryClient((input) => call(client, "CallRegistry", input, { subject: "schema registry" }));
   }
 
   /** @param url may hold a user and a password */

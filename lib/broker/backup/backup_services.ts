@@ -28,7 +28,6 @@ import { Demotion } from "./demotion.ts";
 import { Healer } from "./healer.ts";
 import type { JournalOwners } from "./snapshots/cluster_cut.ts";
 import { CoordinatorCalls } from "./snapshots/coordinator_calls.ts";
-import { Jobs } from "./snapshots/jobs.ts";
 import { SnapshotMaintenance } from "./snapshots/snapshot_maintenance.ts";
 import { SnapshotParticipant } from "./snapshots/snapshot_participant.ts";
 import { Snapshots } from "./snapshots/snapshots.ts";
@@ -68,7 +67,6 @@ export interface BackupServices extends BackupScheduler {
   readonly snapshots: Snapshots;
   readonly recovery: TopicRecovery;
   readonly copies: TopicCopies;
-  readonly jobs: Jobs;
   /** Call before any partition opens. Never rejects. */
   learnErasures(): Promise<void>;
   /** Returns the command that removes the manual snapshots in a data folder, if that is short of space. */
@@ -224,7 +222,6 @@ export function createBackupServices(platform: Platform, options: BackupServices
     snapshots,
     recovery,
     copies,
-    jobs: new Jobs(clock),
     async learnErasures() {
       if (config.get("backup.url") === null) return;
       const learning = backupStateFile(disk, dataFolder).read()

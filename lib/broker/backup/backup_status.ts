@@ -2,11 +2,9 @@
 
 import type { BackupLeader } from "../../backup/backup_leader.ts";
 import { formerRepositories, neededRepositories } from "../../backup/backup_state.ts";
-import type { BackupSummary } from "../../backup/repository/repository.ts";
 import { counter, gauge, type Metric } from "../../base/observability/metric.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
-import type { describeBackupResponse } from "../../protocol/messages/snapshots.ts";
-import type { InputOf } from "../../protocol/schema.ts";
+import type { Output } from "../../operations/table.ts";
 import type { Platform } from "../../volume/platform.ts";
 import { type checkedLines, lossProblems, overdueProblems, type TopicVisibility } from "./backup_problems.ts";
 import type { BackupTasks } from "./backup_tasks.ts";
@@ -18,7 +16,7 @@ const MAX_ERASURE_MS = 3.2e13;
 /** The time that an upload of a base backup is allowed, when telling how long deleted records stay. */
 const UPLOAD_MS = 3_600_000;
 
-export type Status = InputOf<typeof describeBackupResponse> & { backups: BackupSummary[] };
+export type Status = Output<"DescribeBackup">;
 
 export interface BackupStatusOptions extends Pick<Platform, "clock"> {
   readonly config: BrokerConfig;
@@ -56,7 +54,7 @@ export class BackupStatus {
       url,
       intervalMs: config.get("backup.interval.ms"),
       backups,
-      ageMs: backups.length > 0 ? this.#lagMs : -1,
+      ageMs: backups.length > 0 ? Math.round(this.#lagMs) : null,
       running: tasks.running,
       problems: [...new Set(problems)],
       notes: [

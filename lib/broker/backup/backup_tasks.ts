@@ -3,8 +3,8 @@
 import { SharedProgress } from "../../backup/repository/progress.ts";
 import { repeat } from "../../base/clock.ts";
 import { errorText } from "../../base/observability/logger.ts";
+import type { Progress } from "../../operations/declaration.ts";
 import type { Platform } from "../../volume/platform.ts";
-import type { Progress } from "./snapshots/jobs.ts";
 
 const PROGRESS_MS = 250;
 

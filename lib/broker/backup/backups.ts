@@ -14,10 +14,9 @@ import {
   type SwitchAnswer,
   type SwitchRequest,
 } from "../../backup/repository/promotions.ts";
-import type { BackupSummary } from "../../backup/repository/repository.ts";
 import type { ClusterFileSource } from "../../backup/snapshots/cluster_files.ts";
 import type { Stores } from "../../backup/store_work.ts";
-import { SAMPLE_BYTES, type VerifiedStore, verifiedStore } from "../../backup/verdict.ts";
+import { SAMPLE_BYTES, verifiedStore } from "../../backup/verdict.ts";
 import { Mutex } from "../../base/async/mutex.ts";
 import { finishesWithin, within } from "../../base/clock.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
@@ -32,6 +31,8 @@ import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { FolderTopicStore } from "../../cluster/topics/topic_store.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import type { InterBrokerConnections } from "../../network/client/broker_connections.ts";
+import type { Progress } from "../../operations/declaration.ts";
+import type { Output } from "../../operations/table.ts";
 import { ignoreLost } from "../../storage/remote/object_store.ts";
 import type { Platform } from "../../volume/platform.ts";
 import type { VolumeFormat } from "../../volume/state/format_version.ts";
@@ -48,7 +49,6 @@ import { baseIntervalMs, IncrementSchedule, isContinuous } from "./increments/in
 import { MetadataChanges } from "./increments/metadata_changes.ts";
 import type { JournalOwners } from "./snapshots/cluster_cut.ts";
 import { isSettling, retryDuringFailover, unavailable } from "./snapshots/failures.ts";
-import type { Progress } from "./snapshots/jobs.ts";
 import { Snapshots } from "./snapshots/snapshots.ts";
 import type { TopicCopies } from "./snapshots/topic_copies.ts";
 import { TopicRecovery } from "./snapshots/topic_recovery.ts";
@@ -90,16 +90,7 @@ export interface BackupsOptions extends Platform {
   readonly connections: Pick<InterBrokerConnections, "call">;
 }
 
-export interface BackupReport extends BackupSummary {
-  readonly uploadedBytes: number;
-  /** What cannot be read back, in words. */
-  readonly problems: readonly string[];
-}
-
-export interface ClusterVerification extends VerifiedStore {
-  /** The paths of the stubs on the volume whose records cannot be read. */
-  readonly unreadableStubs: readonly string[];
-}
+type BackupReport = Output<"RunBackup">;
 
 /** Methods throw `KafkaError`, `CommandFailure` or `DiskError`. */
 export class Backups {
@@ -448,7 +439,7 @@ export class Backups {
   }
 
   /** Reads all of a base backup, by default the latest with its incremental backups. */
-  verify(id: string | null, progress?: Progress): Promise<ClusterVerification> {
+  verify(id: string | null, progress?: Progress): Promise<Output<"VerifyBackup">> {
     return this.#reading.run(async () => {
       const { url, backups } = await this.status();
       this.#requireUrl();

@@ -6,7 +6,6 @@ import { findBackups } from "../../backup/catalog.ts";
 import { renewPins } from "../../backup/pins.ts";
 import { SharedProgress } from "../../backup/repository/progress.ts";
 import { REQUESTS_AT_ONCE } from "../../backup/repository/repository.ts";
-import type { RestoreReport } from "../../backup/restore.ts";
 import { incrementCountOf, RestoreSource } from "../../backup/restore_source.ts";
 import type { RetentionReport } from "../../backup/restored_settings.ts";
 import { snapshotIdOf } from "../../backup/snapshots/snapshot_store.ts";
@@ -21,24 +20,17 @@ import { definitionOf, type Topics } from "../../cluster/topics/topic_registry.t
 import type { FolderTopicStore } from "../../cluster/topics/topic_store.ts";
 import { storeUrl } from "../../config/backup_settings.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
-import { restoreTopicRequest } from "../../protocol/messages/snapshots.ts";
-import type { ValueOf } from "../../protocol/schema.ts";
+import type { Progress } from "../../operations/declaration.ts";
+import type { Order, Output } from "../../operations/table.ts";
 import { folderOf } from "../../volume/disk/atomic_replace.ts";
 import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import type { Platform } from "../../volume/platform.ts";
-import type { Progress } from "./snapshots/jobs.ts";
 import type { Snapshots } from "./snapshots/snapshots.ts";
-import { keptBy, type KeptRecords, type TopicCopies } from "./snapshots/topic_copies.ts";
-import type { InstalledTopic, TopicRecovery } from "./snapshots/topic_recovery.ts";
+import { keptBy, type TopicCopies } from "./snapshots/topic_copies.ts";
+import type { TopicRecovery } from "./snapshots/topic_recovery.ts";
 
-export type RestoreOrder = Omit<ValueOf<typeof restoreTopicRequest>, "jobId">;
-
-export interface TopicRestoreReport extends RestoreReport, Pick<InstalledTopic, "former"> {
-  /** By partition. Empty if no topic would be replaced. */
-  readonly kept: readonly KeptRecords[];
-  /** The last time at which the backup has an earlier topic of that name, in wall-clock ms; null if it has none. */
-  readonly earlierTopicMs: number | null;
-}
+export type RestoreOrder = Order<"RestoreTopic">;
+export type TopicRestoreReport = Output<"RestoreTopic">;
 
 export interface TopicRestoreOptions extends Pick<Platform, "disk" | "clock" | "random"> {
   readonly config: BrokerConfig;

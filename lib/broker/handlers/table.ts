@@ -1,9 +1,11 @@
 /** The table of all served APIs. Dispatch, ApiVersions and the API table in docs/reference/compatibility.md derive from it. */
 
+import type { Handler } from "../../network/server/handler.ts";
+import { operationRequest, operationResponse } from "../../protocol/messages/operation.ts";
+import type { InputOf, ValueOf } from "../../protocol/schema.ts";
 import { createAclsHandler } from "./acls/create_acls.ts";
 import { deleteAclsHandler } from "./acls/delete_acls.ts";
 import { describeAclsHandler } from "./acls/describe_acls.ts";
-import { tryAccessChangeHandler } from "./acls/try_access_change.ts";
 import { apiVersionsHandler } from "./api_versions.ts";
 import { alterUserScramCredentialsHandler } from "./authentication/alter_user_scram_credentials.ts";
 import {
@@ -14,36 +16,9 @@ import {
 } from "./authentication/delegation_tokens.ts";
 import { describeUserScramCredentialsHandler } from "./authentication/describe_user_scram_credentials.ts";
 import { saslAuthenticateHandler, saslHandshakeHandler } from "./authentication/sasl.ts";
-import {
-  describeBackupHandler,
-  incrementStepHandler,
-  restoreTopicHandler,
-  runBackupHandler,
-  verifyBackupHandler,
-} from "./backup/backup.ts";
-import {
-  createSnapshotHandler,
-  deleteSnapshotHandler,
-  listSnapshotsHandler,
-  snapshotStepHandler,
-} from "./backup/snapshots.ts";
-import {
-  abortTransactionsHandler,
-  cloneTopicHandler,
-  findCopiesHandler,
-  importTopicsHandler,
-  listDeletedTopicsHandler,
-  mayClone,
-  mayDescribe,
-  mayImport,
-  mayPurge,
-  mayRestore,
-  mayUndelete,
-  purgeTopicHandler,
-  restoreOffsetsHandler,
-  tryUndeleteHandler,
-  undeleteTopicHandler,
-} from "./backup/topic_recovery.ts";
+import { incrementStepHandler } from "./backup/backup.ts";
+import { snapshotStepHandler } from "./backup/snapshots.ts";
+import { abortTransactionsHandler, restoreOffsetsHandler } from "./backup/topic_recovery.ts";
 import { alterPartitionReassignmentsHandler } from "./cluster/alter_partition_reassignments.ts";
 import { alterReplicaLogDirsHandler } from "./cluster/alter_replica_log_dirs.ts";
 import { brokerHeartbeatHandler } from "./cluster/broker_heartbeat.ts";
@@ -52,7 +27,6 @@ import { describeLogDirsHandler } from "./cluster/describe_log_dirs.ts";
 import { describeQuorumHandler } from "./cluster/describe_quorum.ts";
 import { electLeadersHandler } from "./cluster/elect_leaders.ts";
 import { listPartitionReassignmentsHandler } from "./cluster/list_partition_reassignments.ts";
-import { drainBrokerHandler, rebalanceHandler } from "./cluster/placement.ts";
 import { unregisterBrokerHandler } from "./cluster/unregister_broker.ts";
 import { featureLevels, updateFeaturesHandler } from "./cluster/update_features.ts";
 import { alterClientQuotasHandler } from "./configs/alter_client_quotas.ts";
@@ -61,7 +35,6 @@ import { describeClientQuotasHandler } from "./configs/describe_client_quotas.ts
 import { describeConfigsHandler } from "./configs/describe_configs.ts";
 import { incrementalAlterConfigsHandler } from "./configs/incremental_alter_configs.ts";
 import { listConfigResourcesHandler } from "./configs/list_config_resources.ts";
-import { trySettingsChangeHandler } from "./configs/try_settings_change.ts";
 import { consumerGroupDescribeHandler } from "./groups/consumer_group_describe.ts";
 import { consumerGroupHeartbeatHandler } from "./groups/consumer_group_heartbeat.ts";
 import { deleteGroupsHandler } from "./groups/delete_groups.ts";
@@ -82,20 +55,15 @@ import { streamsGroupHeartbeatHandler } from "./groups/streams_group_heartbeat.t
 import { streamsGroupTopologyDescriptionUpdateHandler } from "./groups/streams_group_topology_description_update.ts";
 import { syncGroupHandler } from "./groups/sync_group.ts";
 import { getTelemetrySubscriptionsHandler, pushTelemetryHandler } from "./metrics/client_metrics.ts";
-import {
-  describeClientsHandler,
-  describeHealthHandler,
-  describeLagHandler,
-  describeStatusHandler,
-} from "./metrics/measurements.ts";
+import { describeLagHandler } from "./metrics/measurements.ts";
+import { OperationServer } from "./operation_server.ts";
 import { deleteRecordsHandler } from "./partitions/delete_records.ts";
 import { describeProducersHandler } from "./partitions/describe_producers.ts";
-import { erasedReader, eraseRecordsHandler, finishErasureHandler, topicDeleter } from "./partitions/erase_records.ts";
 import { fetchHandler } from "./partitions/fetch.ts";
 import { listOffsetsHandler } from "./partitions/list_offsets.ts";
 import { offsetForLeaderEpochHandler } from "./partitions/offset_for_leader_epoch.ts";
 import { produceHandler } from "./partitions/produce.ts";
-import { callRegistryHandler, forwardRegistryCallHandler } from "./schemas/registry_calls.ts";
+import { forwardRegistryCallHandler } from "./schemas/registry_calls.ts";
 import {
   administrator,
   anyone,
@@ -108,7 +76,7 @@ import {
   perItem,
   transactionWriter,
 } from "./shared/guard.ts";
-import { describeJobHandler } from "./shared/own_apis.ts";
+import { isKaasTool } from "./shared/own_apis.ts";
 import { routing } from "./shared/routing.ts";
 import type { Broker } from "./shared/served_broker.ts";
 import { verified } from "./shared/verified.ts";
@@ -165,11 +133,7 @@ export function handlersOf(broker: Broker): GuardedHandler[] {
     guard(describeAclsHandler(broker), onCluster("Describe")),
     guard(createAclsHandler(broker), administrator),
     guard(deleteAclsHandler(broker), administrator),
-    guard(tryAccessChangeHandler(broker), administrator),
-    guard(eraseRecordsHandler(broker), topicDeleter, erasedReader),
-    guard(finishErasureHandler(broker), topicDeleter),
     guard(describeConfigsHandler(broker), perItem),
-    guard(trySettingsChangeHandler(broker), perItem),
     guard(alterConfigsHandler(broker), perItem),
     guard(alterReplicaLogDirsHandler(broker), onCluster("Alter")),
     guard(describeLogDirsHandler(broker), onCluster("Describe")),
@@ -214,28 +178,8 @@ export function handlersOf(broker: Broker): GuardedHandler[] {
     verified(broker, guard(deleteShareGroupOffsetsHandler(broker), onGroup("Delete"), perItem)),
     guard(getTelemetrySubscriptionsHandler(broker), anyone),
     guard(pushTelemetryHandler(broker), anyone),
-    guard(describeStatusHandler(broker), perItem),
-    guard(describeLagHandler(broker), perItem),
-    guard(describeClientsHandler(broker), onCluster("Describe"), perItem),
-    guard(describeHealthHandler(broker), onCluster("DescribeConfigs")),
-    guard(drainBrokerHandler(broker), onCluster("Alter")),
-    guard(rebalanceHandler(broker), onCluster("Alter")),
-    guard(describeJobHandler(broker), anyone),
-    guard(listSnapshotsHandler(broker), onCluster("Describe"), perItem),
-    guard(createSnapshotHandler(broker), onCluster("Alter")),
-    guard(deleteSnapshotHandler(broker), onCluster("Alter")),
-    guard(listDeletedTopicsHandler(broker), perItem),
-    guard(findCopiesHandler(broker), mayDescribe),
-    guard(purgeTopicHandler(broker), mayPurge),
-    guard(tryUndeleteHandler(broker), mayDescribe),
-    guard(undeleteTopicHandler(broker), mayUndelete),
-    guard(cloneTopicHandler(broker), mayClone),
-    guard(importTopicsHandler(broker), onCluster("Alter"), mayImport),
-    guard(describeBackupHandler(broker), onCluster("Describe")),
-    guard(runBackupHandler(broker), onCluster("Alter")),
-    guard(verifyBackupHandler(broker), onCluster("Alter")),
-    guard(restoreTopicHandler(broker), onCluster("Alter"), mayRestore),
-    guard(callRegistryHandler(broker), anyone),
+    guard(operationHandler(broker), anyone),
+    guard(describeLagHandler(broker), brokersOnly),
     guard(forwardRegistryCallHandler(broker), brokersOnly),
     guard(shareStateHandler(broker), brokersOnly),
     guard(verifyShareTopicHandler(broker), brokersOnly),
@@ -246,4 +190,21 @@ export function handlersOf(broker: Broker): GuardedHandler[] {
     guard(abortTransactionsHandler(broker), brokersOnly),
   ];
   return [...handlers, guard(apiVersionsHandler(handlers, featureLevels, broker), anyone)];
+}
+
+/** Each operation has its own rights. Many brokers never get one, so they are loaded with the first. */
+function operationHandler(
+  broker: Broker,
+): Handler<ValueOf<typeof operationRequest>, InputOf<typeof operationResponse>> {
+  let server: Promise<OperationServer> | undefined;
+  return {
+    request: operationRequest,
+    response: operationResponse,
+    largeReplies: true,
+    isListedFor: isKaasTool,
+    async handle(request, context) {
+      server ??= import("./operation_server.ts").then(({ OperationServer }) => new OperationServer(broker));
+      return await (await server).answer(request, context);
+    },
+  };
 }

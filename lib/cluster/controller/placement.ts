@@ -4,6 +4,7 @@
  */
 
 import { CommandFailure } from "../../base/command_errors.ts";
+import type { Input, Output } from "../../operations/table.ts";
 import { partitionKey } from "../../partition_state.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
 import type { Assignment, PartitionAssignment } from "../membership/assignment.ts";
@@ -22,57 +23,12 @@ import { brokerIdOf, workerOf } from "../membership/worker_ids.ts";
 import { planAssignment, type PlanInput } from "./assignment_plan.ts";
 import { cancelDrain, readDrainRequests, requestDrain } from "./drain_requests.ts";
 
-/** One partition or shard that has to move. */
-export interface Move {
-  readonly partition: string;
-  readonly from: string;
-  readonly to: string;
-  readonly bytesPerSecond: number;
-}
-
-/** A broker's partitions and traffic, before and after a rebalance. */
-export interface BrokerLoadChange {
-  readonly broker: string;
-  readonly partitions: readonly [before: number, after: number];
-  readonly bytesPerSecond: readonly [before: number, after: number];
-}
-
-export interface DrainParams {
-  readonly nodeId: number;
-  readonly action: "start" | "cancel" | "status";
-  readonly partitionTimeoutMs?: number;
-}
-
-/** The partitions and coordinator shards that a broker leads. Both move in the same way. */
-export interface DrainState {
-  /** Whether a drain was in effect before the call. */
-  readonly wasOrdered: boolean;
-  /** By `TOPIC/PARTITION`, partitions first. */
-  readonly names: readonly string[];
-  readonly partitionCount: number;
-  /** The names that the broker has been asked to close. */
-  readonly moving: readonly string[];
-}
-
-export interface BalanceParams {
-  /** By default, the policy stays. */
-  readonly by?: BalancePolicy["by"];
-  /** Whether to forget manually chosen leaders. */
-  readonly release?: boolean;
-  readonly dryRun?: boolean;
-}
-
-export interface BalancePlan {
-  readonly by: BalancePolicy["by"];
-  /** The moves in progress, and those yet to start. */
-  readonly moves: readonly Move[];
-  /** The key is part of the output of `--json`. */
-  readonly shares: readonly BrokerLoadChange[];
-  /** Whether the controller already follows the policy. */
-  readonly isObeyed: boolean;
-  /** Whether the last requested rebalance has ended. Topics may have changed since, so that `moves` is not empty. */
-  readonly isFinished: boolean;
-}
+export type DrainParams = Input<"DrainBroker">;
+export type DrainState = Output<"DrainBroker">;
+export type BalanceParams = Input<"Rebalance">;
+export type BalancePlan = Output<"Rebalance">;
+type Move = BalancePlan["moves"][number];
+type BrokerLoadChange = BalancePlan["shares"][number];
 
 /** The methods throw `CommandFailure` if an order makes no sense, and the errors of the volume or the connection. */
 export interface Placement {

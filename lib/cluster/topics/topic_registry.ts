@@ -40,7 +40,7 @@ import { GROUP_SHARD_COUNT } from "../membership/shard_layout.ts";
 import { REPLACED, type TopicDefinition } from "./deleted_topics.ts";
 import { warnIfOversized } from "./oversized_limits.ts";
 import type { StoredConfig, StoredTopic, TopicIdentity } from "./topic_files.ts";
-import { collisionKey, OFFSETS_TOPIC, unknownTopic } from "./topic_name.ts";
+import { collisionKey, OFFSETS_TOPIC, topicNameProblem, unknownTopic } from "./topic_name.ts";
 import { type ManualLeaders, MAX_PARTITIONS_PER_REQUEST, nameTaken, type TopicPlan } from "./topic_plan.ts";
 import type { FolderTopicStore } from "./topic_store.ts";
 
@@ -604,6 +604,19 @@ export class Topics {
         for (const listener of this.#listeners) listener.topicAltered?.(topic.name);
         return configured;
       }));
+  }
+
+  /**
+   * Runs `work` under the change lock, after rereading these topics.
+   * @param key orders the work with that of the same key @throws {DiskError}
+   */
+  whileUnchanged<T>(names: readonly string[], key: string, work: (fence: ChangeFence) => Promise<T>): Promise<T> {
+    return this.#options.store.locked(key, async (fence) => {
+      for (const name of names.filter((name) => topicNameProblem(name) === null)) {
+        await this.#access.run(collisionKey(name), () => this.#reloadLocked(fence, name));
+      }
+      return await work(fence);
+    });
   }
 
   /** Runs `work` after the earlier requests for colliding names. Converts disk errors to refusals. */

@@ -25,6 +25,16 @@ export class BrokerRefusal extends KafkaError {
   }
 }
 
+/** Returns a response without an error. @throws {BrokerRefusal} */
+export function requireSuccess<Reply extends { readonly errorCode: number; readonly errorMessage: string | null }>(
+  subject: string,
+  reply: Reply,
+  needs?: Permission,
+): Reply {
+  if (reply.errorCode !== ErrorCode.NONE) throw new BrokerRefusal(subject, reply.errorCode, reply.errorMessage, needs);
+  return reply;
+}
+
 /** Returns whether an error says that the user lacks a permission. */
 export function isDenial(error: unknown): boolean {
   return error instanceof BrokerRefusal && error.code in deniedResources;

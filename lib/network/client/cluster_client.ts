@@ -39,6 +39,8 @@ const plaintext: Connect = async (address) => ({ socket: await connectTcp(addres
 export class ClusterClient {
   /** How often a request has gone unanswered, also if its retry has succeeded. */
   connectionFailures = 0;
+  /** Set while a change runs that has told its user of no loss. */
+  hasPromisedNoLoss = false;
   readonly #connections = new Map<string, Connection>();
   #metadata: Metadata | null = null;
   /** The brokers last heard of, for when the bootstrap brokers are gone. */

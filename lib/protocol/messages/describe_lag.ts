@@ -1,9 +1,6 @@
-/**
- * DescribeLag, an API of kaas: asks the leader of partitions how far offsets are behind, in offsets and in time, and how
- * large and busy the partitions are.
- */
+/** DescribeLag, between brokers: asks the leader of partitions how far offsets are behind, in offsets and in time. */
 
-import { array, bool, int32, int64, message, string, struct } from "../schema.ts";
+import { array, int32, int64, message, string, struct } from "../schema.ts";
 
 /** Positions of a request beyond this many get no result. */
 export const MAX_LAG_POSITIONS = 1000;
@@ -15,8 +12,6 @@ export const describeLagRequest = message(
   { name: "DescribeLagRequest", apiKey: 901, type: "request", versions: "0", flexible: "0+" },
   {
     positions: array(struct({ topic: string(), partition: int32(), offset: int64() })),
-    /** Whether lags and offsets may stay unknown, which spares the leader the side files of idle partitions. */
-    isUsageOnly: bool().default(false).tagged(0, 0),
   },
 );
 
@@ -29,12 +24,6 @@ export const describeLagResponse = message(
       lag: int64(),
       /** For how long the first record from the offset on has waited; 0 if there is none. */
       lagMs: int64(),
-      logStartOffset: int64().default(-1).tagged(0, 0),
-      highWatermark: int64().default(-1).tagged(1, 0),
-      /** Known only to a caller who may describe the cluster, as with DescribeLogDirs. */
-      sizeBytes: int64().default(-1).tagged(2, 0),
-      bytesInPerSecond: int64().default(-1).tagged(3, 0),
-      bytesOutPerSecond: int64().default(-1).tagged(4, 0),
     })),
   },
 );

@@ -1,4 +1,4 @@
-/** The APIs of kaas that carry calls of the schema registry's REST API. */
+/** The API between brokers that carries calls of the schema registry's REST API. */
 
 import { array, bool, bytes, int16, message, string } from "../schema.ts";
 
@@ -6,16 +6,6 @@ const only = { versions: "0", flexible: "0+" } as const;
 /** The path includes the query. */
 const call = { method: string(), path: string(), body: bytes() };
 const reply = { errorCode: int16().default(0), status: int16(), body: bytes() };
-
-/** Lets the commands and the console use the registry through their connection to any broker. */
-export const callRegistryRequest = message(
-  { name: "CallRegistryRequest", apiKey: 950, type: "request", ...only },
-  call,
-);
-export const callRegistryResponse = message(
-  { name: "CallRegistryResponse", apiKey: 950, type: "response", ...only },
-  reply,
-);
 
 /**
  * Passes a call to the broker that owns the registry; any other broker responds with NOT_COORDINATOR. The owner also

@@ -8,7 +8,6 @@
 import { andThen } from "../../base/async/yielding.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
 import { rangeOf, rangesFrom } from "../../base/offset_range.ts";
-import { MAX_ERASED_RECORDS } from "../../protocol/messages/erase_records.ts";
 import type { RecordCursor } from "../../protocol/records/record.ts";
 import type { CleaningOptions, LogCleaner } from "../compaction/cleaner.ts";
 import type { ReadOutcome, ReadRequest } from "../log/log_reader.ts";
@@ -22,6 +21,7 @@ import {
   type ErasingLog,
   isListed,
   joined,
+  MAX_ERASED_RECORDS,
   NONE_ERASED,
   offsetsIn,
   type RecordList,

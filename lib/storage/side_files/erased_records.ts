@@ -19,6 +19,9 @@ import type { ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { type Content, type FileReplacer, JsonFile } from "../../volume/disk/json_file.ts";
 import type { LogHistory } from "./log_history.ts";
 
+/** The most records that a partition lists as erased. Those that retention has passed do not count. */
+export const MAX_ERASED_RECORDS = 1_000_000;
+
 /** `offsets` and `stamps` have one length, and ascend by offset. */
 export interface RecordList {
   readonly offsets: readonly number[];

@@ -1,5 +1,6 @@
 /** The client of the test's own calls. It calls the handlers directly, so no fault, login or address is in its way. */
 
+import { RegistryClient } from "../../admin/schemas/client.ts";
 import { finishesWithin, systemClock } from "../../base/clock.ts";
 import { BROKER_PRINCIPAL } from "../../base/principal.ts";
 import { ConnectionFailure } from "../../network/client/connection.ts";
@@ -17,6 +18,11 @@ const CHECK_MS = 100;
 
 export class OwnClient implements Reachable {
   readonly timeoutMs = 60_000;
+  readonly registry: RegistryClient = new RegistryClient(async (call) => {
+    const { nodeId, schemas } = this.brokers.any;
+    const caller = { principal: BROKER_PRINCIPAL, clientHost: "127.0.0.1" };
+    return await this.#whileRunning(nodeId, schemas.service().then((service) => service.call(call, caller)));
+  });
 
   constructor(private readonly brokers: Brokers) {}
 
@@ -62,8 +68,12 @@ export class OwnClient implements Reachable {
       if (reply instanceof ReplyWithRelease) reply.release();
       return received;
     };
-    const calling = call();
-    // A broker that crashes meanwhile never answers.
+    return await this.#whileRunning(nodeId, call());
+  }
+
+  /** A broker that crashes meanwhile never answers. */
+  async #whileRunning<T>(nodeId: number, calling: Promise<T>): Promise<T> {
+    const running = this.brokers.running.get(nodeId);
     for (let waitedMs = 0; !await finishesWithin(systemClock, CHECK_MS, calling); waitedMs += CHECK_MS) {
       if (this.brokers.running.get(nodeId) === running && waitedMs < this.timeoutMs) continue;
       throw new ConnectionFailure(`broker ${nodeId} does not answer`);

@@ -6,10 +6,10 @@ import {
   alterClientQuotasRequest,
   alterClientQuotasResponse,
 } from "../../../lib/protocol/messages/alter_client_quotas.ts";
-import { describeStatusRequest, describeStatusResponse } from "../../../lib/protocol/messages/describe_status.ts";
 import { clusterTest } from "../../support/brokers/cluster_case.ts";
 import { askAny, type TestCluster } from "../../support/brokers/cluster_load.ts";
 import { batchOf, WireClient } from "../../support/brokers/wire_broker.ts";
+import { operate } from "../../support/clients/operations.ts";
 import { RawClient } from "../../support/clients/raw_client.ts";
 import { commit, scrapeText } from "../../support/metrics/scrape.ts";
 import { type BrokerProcess, until } from "../../support/processes/broker_process.ts";
@@ -157,9 +157,8 @@ async function reportsMove(brokers: BrokerProcess[], cause: string, fromNodeId: 
   let attempts = 0;
   await until(async () => {
     const broker = brokers[attempts++ % brokers.length];
-    const { moves } = await askAny([broker], describeStatusRequest, describeStatusResponse, 0, {
-      movesSinceMs: notBeforeMs,
-    });
+    using client = await RawClient.connect(broker.port);
+    const { moves } = await operate(client, "DescribeStatus", { movesSinceMs: notBeforeMs });
     const move = moves.find((one) => one.cause === cause && one.fromNodeId === fromNodeId);
     return move !== undefined && move.unavailableMs > 0 && move.atMs - move.unavailableMs >= notBeforeMs;
   }, `a ${cause}`);

@@ -3,12 +3,12 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { setTimeout as sleep } from "node:timers/promises";
-import { eraseRecordsRequest, eraseRecordsResponse } from "../../../lib/protocol/messages/erase_records.ts";
 import { baseOffset, isControl } from "../../../lib/protocol/records/batch.ts";
 import { batchesOf, WireBroker } from "../../support/brokers/wire_broker.ts";
 import { base64 } from "../../support/clients/client_records.ts";
 import { erase, filesWith } from "../../support/clients/erasing.ts";
 import { kcat } from "../../support/clients/kcat.ts";
+import { asItIs, askOnce } from "../../support/clients/operations.ts";
 import { startCommand } from "../../support/clients/record_commands.ts";
 import { Application } from "../../support/clients/streams_application.ts";
 import { clientCommand } from "../../support/clients/toolchain.ts";
@@ -147,8 +147,8 @@ Deno.test("No client gets a record that nobody wrote, or fails, at an erased end
   await Promise.all(
     logs.slice(LOGS.length).map(async ({ partition, erased: offsets }) => {
       using own = await wire.connect();
-      const reply = await own.call(eraseRecordsRequest, eraseRecordsResponse, 0, { topic: "t", partition, offsets });
-      assert.deepEqual([reply.errorCode, reply.isDone], [0, false]);
+      const reply = await askOnce(own, "EraseRecords", { topic: "t", partition, offsets }, await asItIs(own, "t"));
+      assert.deepEqual([reply.errorCode, reply.result], [0, undefined]);
     }),
   );
 

@@ -20,6 +20,7 @@ const layers: Record<string, readonly string[]> = {
     "volume",
     "storage network",
     "security",
+    "operations",
     "cluster coordinator registry",
     "backup",
     "broker kubernetes",
@@ -45,7 +46,16 @@ const layers: Record<string, readonly string[]> = {
   "lib/cluster": ["lease", ". membership", "topics", "controller"],
   "lib/backup": ["settings", "repository snapshots", "increments", ".", "standby"],
   "lib/coordinator": [".", "groups transactions"],
-  "lib/broker": ["partitions", "shards workers", "schemas shares", "metrics", "backup health", "handlers", "."],
+  "lib/broker": [
+    "partitions",
+    "shards workers",
+    "schemas shares",
+    "metrics",
+    "backup health",
+    "operations",
+    "handlers",
+    ".",
+  ],
   "lib/broker/partitions": [".", "fetch folders maintenance wal", "leadership", "clients"],
   "lib/broker/backup": ["snapshots", "increments", "."],
   "lib/coordinator/groups": ["classic regex", "membership", "consumer share streams", "."],
@@ -62,7 +72,11 @@ const layers: Record<string, readonly string[]> = {
 
 /** The console's pages run in a browser. Outside their folder, they import only the types of these files. */
 const pages = "lib/admin/console/web";
-const typesForPages = ["lib/admin/console/api.ts", "lib/security/authorization/acl.ts"];
+const typesForPages = [
+  "lib/admin/console/api.ts",
+  "lib/admin/console/recovery_api.ts",
+  "lib/security/authorization/acl.ts",
+];
 
 /** The packages that may be imported, and by whom. */
 const packages: Record<string, readonly string[]> = {
@@ -104,6 +118,9 @@ const packages: Record<string, readonly string[]> = {
     "lib/cluster",
     "lib/backup",
     "lib/registry",
+    "lib/operations",
+    "lib/broker/operations",
+    "lib/broker/handlers",
     "lib/broker/partitions",
     "lib/broker/shards",
     "lib/kubernetes",
@@ -119,6 +136,7 @@ const packages: Record<string, readonly string[]> = {
     "lib/network",
     "lib/backup",
     "lib/broker/backup",
+    "lib/broker/operations",
     "lib/cluster/topics",
     "lib/storage",
     "lib/security",

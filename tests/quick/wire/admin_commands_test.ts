@@ -1,10 +1,10 @@
 /** `kaas admin topics|groups|configs|delete-records` against a running broker, as a person and as a program call them. */
 
 import assert from "node:assert/strict";
+import { backupStatus } from "../../../lib/admin/operations/snapshots.ts";
 import { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
 import { connectTcp } from "../../../lib/network/client/transport.ts";
 import { joinGroupRequest, joinGroupResponse } from "../../../lib/protocol/messages/join_group.ts";
-import { describeBackupRequest, describeBackupResponse } from "../../../lib/protocol/messages/snapshots.ts";
 import { type WireBroker, withWireBroker } from "../../support/brokers/wire_broker.ts";
 import { commitOffset } from "../../support/clients/offsets.ts";
 import { run as runCommand } from "../../support/processes/command_line.ts";
@@ -345,6 +345,6 @@ Deno.test("ClusterClient retries an unreachable controller while another broker 
         return { socket: await connectTcp({ host: "127.0.0.1", port }) };
       },
     });
-    await client.controller(describeBackupRequest, describeBackupResponse, {}).finally(() => client.close());
+    await backupStatus(client).finally(() => client.close());
     assert.equal(refusals, -1);
   }));

@@ -1,7 +1,7 @@
 /** Searches for erasing that need a whole broker: the most matches, and those of the console. */
 
 import assert from "node:assert/strict";
-import { MAX_ERASED_RECORDS } from "../../../lib/protocol/messages/erase_records.ts";
+import { MAX_ERASED_RECORDS } from "../../../lib/storage/side_files/erased_records.ts";
 import { startServed } from "../../clients/console/served.ts";
 import { startCommand } from "../../support/clients/record_commands.ts";
 import { isFullSize, sized } from "../../support/full_size.ts";

@@ -2,10 +2,11 @@
 
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
+import { call } from "../../../lib/admin/operations/call.ts";
+import { conditionsOf } from "../../../lib/admin/operations/changes/basis.ts";
 import { type Erasure, planErasure } from "../../../lib/admin/operations/changes/erase_records.ts";
 import type { Receipt } from "../../../lib/admin/operations/changes/erasure_receipt.ts";
 import { planRecordDeletion } from "../../../lib/admin/operations/changes/records.ts";
-import { eraseRecordsRequest, eraseRecordsResponse } from "../../../lib/protocol/messages/erase_records.ts";
 import { startServed } from "../../clients/console/served.ts";
 import { pathsIn } from "../../support/backup/support.ts";
 import { WireClient } from "../../support/brokers/wire_broker.ts";
@@ -104,7 +105,8 @@ Deno.test("kaas erase", async (t) => {
   await t.step("completes an interrupted erasure whose records it no longer finds", async () => {
     await topicWith("halfway", ["carl-7", "bob"]);
     const client = site.client();
-    await client.any(eraseRecordsRequest, eraseRecordsResponse, { topic: "halfway", partition: 0, offsets: [0] })
+    const conditions = conditionsOf((await client.metadata(["halfway"])).topics);
+    await call(client, "EraseRecords", { topic: "halfway", partition: 0, offsets: [0] }, { subject: "", conditions })
       .finally(() => client.close());
     assert.ok((await receiptOf('halfway --filter value.customer=="carl-7"')).isComplete);
     assert.deepEqual(filesWith("carl-7"), []);

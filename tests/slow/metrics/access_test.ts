@@ -10,10 +10,9 @@ import {
   alterUserScramCredentialsRequest,
   alterUserScramCredentialsResponse,
 } from "../../../lib/protocol/messages/alter_user_scram_credentials.ts";
-import { describeLagRequest, describeLagResponse } from "../../../lib/protocol/messages/describe_lag.ts";
-import { describeStatusRequest, describeStatusResponse } from "../../../lib/protocol/messages/describe_status.ts";
 import { issueCertificate } from "../../../lib/security/tls/issuing.ts";
 import { batchOf, WireBroker } from "../../support/brokers/wire_broker.ts";
+import { operate } from "../../support/clients/operations.ts";
 import { commit, scrapes, withHealth } from "../../support/metrics/scrape.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { run } from "../../support/processes/command_line.ts";
@@ -114,16 +113,16 @@ Deno.test("DescribeStatus and DescribeLag omit resources that the caller may not
   for (const type of [TOPIC, GROUP]) await addAcl(wire, "ANONYMOUS", DENY, type, "secret");
   await addAcl(wire, "ANONYMOUS", DENY, CLUSTER, "kafka-cluster");
   await scrapes(wire.broker.healthPort, { 'kafka_consumergroup_lag_sum{consumergroup="secret",topic="secret"}': 1 });
-  const status = () => wire.client.call(describeStatusRequest, describeStatusResponse, 0, { includeGroups: true });
+  const status = () => operate(wire.client, "DescribeStatus", { includeGroups: true });
   await until(async () => (await status()).topics.length > 0, "rates");
   const told = await status();
   assert.deepEqual([told.folders, told.groups.map(({ partitions }) => partitions.length)], [[], [1]]);
   assert.doesNotMatch(JSON.stringify(told), /secret/);
   for (const historyOf of names) {
-    const { lagHistory } = await wire.client.call(describeStatusRequest, describeStatusResponse, 0, { historyOf });
+    const { lagHistory } = await operate(wire.client, "DescribeStatus", { historyOf });
     assert.deepEqual(lagHistory, [], "a total would tell of the secret topic");
   }
   const positions = [...names, "unknown"].map((topic) => ({ topic, partition: 0, offset: 0 }));
-  const { results } = await wire.client.call(describeLagRequest, describeLagResponse, 0, { positions });
+  const results = await operate(wire.client, "DescribeLag", { positions });
   assert.deepEqual(results.map(({ lag }) => lag), [1, -1, -1]);
 });

@@ -5,9 +5,9 @@ import { statfsSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { systemClock } from "../../../lib/base/clock.ts";
 import { createAclsRequest, createAclsResponse } from "../../../lib/protocol/messages/acls.ts";
-import { describeHealthRequest, describeHealthResponse } from "../../../lib/protocol/messages/operations.ts";
 import { clusterTest } from "../../support/brokers/cluster_case.ts";
 import { batchOf, WireBroker, WireClient } from "../../support/brokers/wire_broker.ts";
+import { operate } from "../../support/clients/operations.ts";
 import { RawClient } from "../../support/clients/raw_client.ts";
 import { commit } from "../../support/metrics/scrape.ts";
 import { admin, adminText, tryAdmin } from "../../support/processes/admin.ts";
@@ -145,7 +145,7 @@ Deno.test("kaas topics and kaas groups give sizes and lag without opening a part
   assert.equal(group.lag, 5);
   assert.ok(group.lagSeconds >= 300 && group.lagSeconds <= 300 + (Date.now() - nowMs) / 1000 + 1);
   assert.equal((await admin("groups describe g", wire))[0].totalLag, 5);
-  const { partitions } = await wire.client.call(describeHealthRequest, describeHealthResponse, 0, {
+  const { partitions } = await operate(wire.client, "DescribeHealth", {
     includePartitions: true,
   });
   assert.deepEqual(partitions.map(({ state }) => state), ["unopened", "unopened", "unopened"]);

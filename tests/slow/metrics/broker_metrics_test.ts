@@ -2,8 +2,6 @@
 
 import assert from "node:assert/strict";
 import { apiVersionsRequest, apiVersionsResponse } from "../../../lib/protocol/messages/api_versions.ts";
-import { describeLagRequest, describeLagResponse } from "../../../lib/protocol/messages/describe_lag.ts";
-import { describeStatusRequest, describeStatusResponse } from "../../../lib/protocol/messages/describe_status.ts";
 import { produceRequest } from "../../../lib/protocol/messages/produce.ts";
 import { writeTxnMarkersRequest, writeTxnMarkersResponse } from "../../../lib/protocol/messages/write_txn_markers.ts";
 import { Compression } from "../../../lib/protocol/records/batch.ts";
@@ -11,6 +9,7 @@ import type { Disk } from "../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { batchOf, WireBroker } from "../../support/brokers/wire_broker.ts";
 import { LooseClient } from "../../support/clients/loose_client.ts";
+import { operate } from "../../support/clients/operations.ts";
 import { commit, scrape, scrapes, scrapeText, withHealth } from "../../support/metrics/scrape.ts";
 import { admin, tryAdmin } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
@@ -23,7 +22,7 @@ const first = '{topic="t",partition="0"}';
 
 async function lagAt(wire: WireBroker, ...offsets: number[]): Promise<number[][]> {
   const positions = offsets.map((offset) => ({ topic: "t", partition: 0, offset }));
-  const { results } = await wire.client.call(describeLagRequest, describeLagResponse, 0, { positions });
+  const results = await operate(wire.client, "DescribeLag", { positions });
   return results.map(({ lag, lagMs }) => [lag, lagMs <= 0 ? lagMs : Math.round(lagMs / HOUR_MS)]);
 }
 
@@ -58,7 +57,7 @@ Deno.test("Topic metrics count records, bytes and requests, and a duplicate batc
     'kaas_client_connections{software="lib",version="1.2"}': 1,
     'kaas_takeover_step_seconds_count{step="epoch raised"}': 1,
   });
-  const status = () => wire.client.call(describeStatusRequest, describeStatusResponse, 0, {});
+  const status = () => operate(wire.client, "DescribeStatus");
   await until(async () => (await status()).topics.length > 0, "rates");
   const { topics: [rates], folders: [folder] } = await status();
   assert.equal(Math.round(3 * rates.bytesInPerSecond / rates.recordsInPerSecond), batch.length);

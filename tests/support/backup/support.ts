@@ -1,7 +1,7 @@
 /** Helpers for the backup tests. */
 
 import assert from "node:assert/strict";
-import { backupStatus } from "../../../lib/admin/operations/backup.ts";
+import { backupStatus } from "../../../lib/admin/operations/snapshots.ts";
 import { ErrorCode } from "../../../lib/base/errors.ts";
 import { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
 import { fetchedRecords, WireClient } from "../brokers/wire_broker.ts";

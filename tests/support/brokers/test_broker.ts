@@ -7,7 +7,6 @@ import { SnapshotStore } from "../../../lib/backup/snapshots/snapshot_store.ts";
 import type { Clock } from "../../../lib/base/clock.ts";
 import type { TopicPartition } from "../../../lib/base/topic_partition.ts";
 import { CoordinatorCalls } from "../../../lib/broker/backup/snapshots/coordinator_calls.ts";
-import { Jobs } from "../../../lib/broker/backup/snapshots/jobs.ts";
 import { SnapshotParticipant } from "../../../lib/broker/backup/snapshots/snapshot_participant.ts";
 import { Snapshots } from "../../../lib/broker/backup/snapshots/snapshots.ts";
 import { TopicCopies } from "../../../lib/broker/backup/snapshots/topic_copies.ts";
@@ -19,6 +18,7 @@ import { ClientTelemetry } from "../../../lib/broker/metrics/client_telemetry.ts
 import { ClientTraffic } from "../../../lib/broker/metrics/client_traffic.ts";
 import { LogProbe } from "../../../lib/broker/metrics/log_probe.ts";
 import { TopicTraffic } from "../../../lib/broker/metrics/topic_traffic.ts";
+import { Confirmations } from "../../../lib/broker/operations/confirmations.ts";
 import { RefreshPrompts } from "../../../lib/broker/partitions/clients/refresh_prompts.ts";
 import { FetchSessionCache } from "../../../lib/broker/partitions/fetch/fetch_sessions.ts";
 import { FolderMoves } from "../../../lib/broker/partitions/folders/folder_moves.ts";
@@ -161,7 +161,7 @@ export class TestBroker {
         }, batchThread),
         snapshots,
         recovery,
-        jobs: new Jobs(clock),
+        confirmations: new Confirmations({ ...parts, session: { brokerEpoch: 0 } }),
         backups: () => null,
         verificationGuards,
         heartbeats: {

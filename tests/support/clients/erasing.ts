@@ -3,23 +3,18 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { ErrorCode } from "../../../lib/base/errors.ts";
-import {
-  eraseRecordsRequest,
-  eraseRecordsResponse,
-  finishErasureRequest,
-  finishErasureResponse,
-} from "../../../lib/protocol/messages/erase_records.ts";
 import { checkBatch, HEADER_BYTES, MAGIC, sizeInBytes } from "../../../lib/protocol/records/batch.ts";
 import { openRecords, RecordCursor } from "../../../lib/protocol/records/record.ts";
 import { pathsIn } from "../backup/support.ts";
 import type { WireClient } from "../brokers/wire_broker.ts";
+import { asItIs, operate, tryOperation } from "./operations.ts";
 
 /** Resolves to the last answer of the partition's leader. */
 export async function tryErase({ client }: WireClient, topic: string, offsets: number[], more = {}) {
   for (;;) {
     const request = { topic, partition: 0, offsets, ...more };
-    const reply = await client.call(eraseRecordsRequest, eraseRecordsResponse, 0, request);
-    if (reply.isDone || ![ErrorCode.NONE, ErrorCode.NOT_LEADER_OR_FOLLOWER].includes(reply.errorCode)) return reply;
+    const reply = await tryOperation(client, "EraseRecords", request, await asItIs(client, topic));
+    if (reply.errorCode !== ErrorCode.NOT_LEADER_OR_FOLLOWER) return { ...reply, ...reply.result };
   }
 }
 
@@ -27,11 +22,7 @@ export async function tryErase({ client }: WireClient, topic: string, offsets: n
 export async function erase(wire: WireClient, topic: string, offsets: number[], more = {}) {
   const reply = await tryErase(wire, topic, offsets, more);
   assert.equal(reply.errorMessage, null);
-  for (let isDone = false; !isDone;) {
-    const finished = await wire.client.call(finishErasureRequest, finishErasureResponse, 0, { topic });
-    assert.equal(finished.errorMessage, null);
-    isDone = finished.isDone;
-  }
+  await operate(wire.client, "FinishErasure", { topic });
   return reply.offsets;
 }
 

@@ -8,19 +8,21 @@ import { KeyedMutex } from "../../../base/async/mutex.ts";
 import { Thread } from "../../../base/async/thread.ts";
 import { clientOf, limitReached, runAsClient } from "../../../base/client.ts";
 import { systemClock, type Timer } from "../../../base/clock.ts";
+import { isRefusal } from "../../../base/errors.ts";
 import { formatAddress } from "../../../base/ip_address.ts";
 import { MemoryReservation } from "../../../base/memory_budget.ts";
 import type { HttpRequest } from "../../../base/observability/http_handler.ts";
 import { ANONYMOUS_PRINCIPAL, type Principal } from "../../../base/principal.ts";
+import { Jobs } from "../../../broker/operations/jobs.ts";
 import type { RunningBroker } from "../../../broker/start_broker.ts";
 import { interBrokerListener, type ListenerSecurity } from "../../../config/listener_security.ts";
 import { CLUSTER, resourceCodes } from "../../../security/authorization/acl.ts";
-import { type Access } from "../../../security/authorization/authorizer.ts";
+import type { Access } from "../../../security/authorization/authorizer.ts";
 import { DiskError } from "../../../volume/disk/disk.ts";
 import { requireDescriptors } from "../../../volume/disk/machine.ts";
 import { crossOriginProblem, protectiveHeaders } from "../../http/browser_guard.ts";
 import { bodyOf } from "../../http/request_body.ts";
-import { type Need } from "../api.ts";
+import type { Need } from "../api.ts";
 import { type HostBroker, jsonReply, type Reply, type Task } from "./calls.ts";
 import { Sessions } from "./sessions.ts";
 import type { ConsoleSettings, HostSettings } from "./settings.ts";
@@ -29,6 +31,7 @@ const IDLE_MS = 300_000;
 const MAX_BODY_BYTES = 4 << 20;
 const BOUND = "the bound on console requests";
 const MAX_AT_ONCE = 64;
+const MAX_CHANGES_PER_USER = 8;
 /** A stream is cancelled if the browser takes nothing for this long. */
 const UNREAD_MS = 60_000;
 /** The memory that is reserved while a search takes a step, or a message is opened. */
@@ -40,6 +43,7 @@ const NO_ROOM = jsonReply({ error: "too many searches and downloads are running"
 
 export class Gateway {
   readonly #sessions = new Sessions();
+  readonly #jobs = new Jobs(systemClock, MAX_CHANGES_PER_USER);
   readonly #thread = new Thread<Task & { id: number }, string>({
     name: "console",
     module: Deno.mainModule,
@@ -110,7 +114,7 @@ export class Gateway {
       };
       const body = await bodyOf(request, admits, BOUND);
       if (isTooLarge) limitReached(BOUND);
-      return await this.#operate(name, body, token, clientHost).finally(() => memory.release());
+      return await this.#operate(name, body, request.headers, clientHost).finally(() => memory.release());
     });
   }
 
@@ -150,12 +154,17 @@ export class Gateway {
     return jsonReply(this.#sessions.open(proof));
   }
 
-  async #operate(name: string, body: string | null, token: string, clientHost: string): Promise<Reply> {
+  async #operate(
+    name: string,
+    body: string | null,
+    headers: HttpRequest["headers"],
+    clientHost: string,
+  ): Promise<Reply> {
     const { authentication } = this.broker;
     if (body === null) return jsonReply({ error: "the request is too large or too slow" }, 413);
     const home = await this.#home();
     // A client can hold its body back until its session or its rights have been revoked.
-    const principal = this.#principalOf(token);
+    const principal = this.#principalOf(headers.get("kaas-token") ?? "");
     if (principal === null) return this.#logInFirst();
     if (name === "may" && body.length <= SMALL_BODY_BYTES) {
       return jsonReply(mayDo(this.broker.authorizer.accessOf({ principal, clientHost }, "console"), body));
@@ -163,7 +172,19 @@ export class Gateway {
     const who = { user: authentication.isSecured ? principal.name : null, clientHost };
     const client = clientOf({ principal, clientHost });
     const run = () => this.#withinBudget({ kind: "operation", name, body, who, home }, client);
+    const id = headers.get("kaas-confirmation");
+    if (id !== null && !home.isReadOnly) return await this.#confirm(principal.name, `${id} ${name}`, run);
     return await (name === "message" ? this.#opening.run(client, run) : run());
+  }
+
+  /** A browser repeats a confirmation while it runs, and by itself if an answer is lost. */
+  async #confirm(user: string, id: string, run: () => Promise<Reply>): Promise<Reply> {
+    const change = async () => ({ result: JSON.stringify(await run()) });
+    const refusal = this.#jobs.start(user, id, () => this.broker.confirmations.once(user, id, [], change));
+    const outcome = refusal ?? (await this.#jobs.stateOf(user, id)).outcome;
+    if (outcome === null) return jsonReply(null, 202);
+    // The change has not begun if the bound has refused it.
+    return isRefusal(outcome) ? jsonReply({ error: outcome.message }, refusal ? 429 : 503) : JSON.parse(outcome.result);
   }
 
   /** Runs an operation, and reserves memory for reading records, and for a streamed response. */

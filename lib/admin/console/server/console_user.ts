@@ -10,9 +10,7 @@ import type { Connect } from "../../../network/client/connection.ts";
 import { connectInterBroker } from "../../../network/client/transport.ts";
 import { impersonationCredentials } from "../../../security/authentication/cluster_secret.ts";
 import { authenticate } from "../../../security/sasl/client.ts";
-import type { Outcome } from "../api.ts";
 import type { HostBroker, Identity } from "../gateway/calls.ts";
-import { Confirmations } from "./confirmations.ts";
 import { Measurements } from "./measurements.ts";
 
 const TIMEOUT_MS = 30_000;
@@ -22,7 +20,6 @@ const MAX_IDLE_CLIENTS = 8;
 export class ConsoleUser {
   static readonly #all = new Map<string, ConsoleUser>();
   readonly measurements: Measurements = new Measurements((run) => this.use(run));
-  readonly confirmations = new Confirmations<Outcome>();
   /** A client serves one caller at a time. */
   readonly #idle: ClusterClient[] = [];
   #expiry: ReturnType<typeof setTimeout> | undefined;

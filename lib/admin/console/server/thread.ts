@@ -62,7 +62,8 @@ async function operate({ name, body, who, home }: Task & { kind: "operation" }, 
     return streams.json(id, await consoleUser.use(async (client) => await operation.run(params, client, consoleUser)));
   }
   const request = { operation, params, state: given.state, consoleUser };
-  return streams.json(id, await (name.endsWith("/preview") ? preview(request) : confirm(request)));
+  // The gateway keeps an outcome, so that comes in one piece.
+  return name.endsWith("/preview") ? streams.json(id, await preview(request)) : jsonReply(await confirm(request));
 }
 
 async function answer(task: Task & { id: number }): Promise<Reply> {

@@ -4,7 +4,7 @@ import { useEffect, useState } from "preact/hooks";
 import type { Changes, Input, Outcome, Output, Preview, Queries } from "../api.ts";
 
 const TOKEN = "kaas.token";
-/** A query that takes this long is reported. It still goes on. */
+/** A query that takes this long is reported, and goes on. A confirmation is sent again. */
 const SILENT_MS = 7000;
 
 /** The server has answered that it will not, or cannot, do that. */
@@ -47,13 +47,15 @@ export async function preview<Name extends keyof Changes>(
 }
 
 /** Makes the change that was previewed, and refreshes all that is shown. */
-export function change(name: keyof Changes, { subject, params, state }: Preview): Promise<Outcome> {
+export function change(name: keyof Changes, { id, subject, params, state }: Preview): Promise<Outcome> {
   const doubt = `The answer was lost, so the change of ${subject} may have been made: check before you repeat it.`;
-  const send = async (): Promise<Outcome> => await (await post(name, { ...params, state })).json();
-  // A confirmation that comes again gets its first outcome.
+  const send = async (): Promise<Outcome | null> =>
+    await (await post(name, { ...params, state }, AbortSignal.timeout(SILENT_MS), { "kaas-confirmation": id })).json();
+  // A confirmation that comes again gets its first outcome, or null while it runs.
   const again = (error: Error) =>
     error instanceof Refusal ? Promise.reject(error) : send().catch(() => Promise.reject(error));
-  return send().catch(again)
+  const outcome = async (): Promise<Outcome> => await send().catch(again) ?? await outcome();
+  return outcome()
     .catch((error: Error) => {
       const isInDoubt = !(error instanceof Refusal);
       return { error: isInDoubt ? `${doubt} ${error.message}` : error.message, lines: [], warnings: [], isInDoubt };

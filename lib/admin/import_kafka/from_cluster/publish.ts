@@ -17,12 +17,11 @@ import { FolderTopicStore } from "../../../cluster/topics/topic_store.ts";
 import { BrokerConfig } from "../../../config/broker_config.ts";
 import { ClusterClient } from "../../../network/client/cluster_client.ts";
 import { ConnectionFailure } from "../../../network/client/connection.ts";
-import { importTopicsRequest, importTopicsResponse } from "../../../protocol/messages/snapshots.ts";
 import { listIfExists } from "../../../volume/disk/list_if_exists.ts";
 import { Fence } from "../../../volume/fence.ts";
 import { clusterFolderOf, IMPORT_FOLDER } from "../../../volume/layout.ts";
 import type { StateOptions } from "../../../volume/state/state_file.ts";
-import { runJob } from "../../operations/jobs.ts";
+import { call } from "../../operations/call.ts";
 import { readVolume } from "../../operations/volume.ts";
 import { brokersOfVolume } from "../../operations/volume_brokers.ts";
 import { GroupJournals } from "../group_journals.ts";
@@ -77,7 +76,7 @@ export async function publish(
 ): Promise<void> {
   if (client === null) return await publishOnVolume(options, topics, schemas);
   await reserveSchemaIds(options, client, schemas);
-  await runJob(client, importTopicsRequest, importTopicsResponse, { topics }, { subject: "kaas" });
+  await call(client, "ImportTopics", { topics }, { subject: "kaas" });
 }
 
 async function publishOnVolume(options: TargetOptions, names: readonly string[], schemas: SchemaComparison) {

@@ -1,10 +1,12 @@
 /** Makes and verifies backups. */
 
-import { listOf, type VerifiedStore } from "../../../backup/verdict.ts";
+import { listOf } from "../../../backup/verdict.ts";
 import { counted } from "../../../base/counted.ts";
 import { sizeText, tableLines } from "../../../base/text_table.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
-import { backupStatus, runBackup, verifyServedBackup } from "../backup.ts";
+import type { Output } from "../../../operations/table.ts";
+import { call } from "../call.ts";
+import { backupStatus } from "../snapshots.ts";
 import { type Fact, unlessHidden, valueFact } from "./basis.ts";
 import type { Outcome, Plan } from "./plan.ts";
 
@@ -21,7 +23,7 @@ export function planBackup(client: ClusterClient, { acceptsLosses }: BackupRun):
     },
     basis: () => repositoryFacts(client),
     async run(progress) {
-      const result = await runBackup(client, acceptsLosses, progress);
+      const result = await call(client, "RunBackup", { acceptsLosses }, { subject: "backup", progress });
       const { id, bytes, uploadedBytes, problems } = result;
       const sizes = `${sizeText(bytes)} of records, ${sizeText(uploadedBytes)} uploaded`;
       return problems.length === 0 ? { result, lines: [`backup ${id} is up to date: ${sizes}`] } : {
@@ -47,12 +49,12 @@ export function planVerification(client: ClusterClient, { backup }: Verification
     subject: backup === null ? "the backup" : `base backup ${backup}`,
     loss: null,
     basis: () => repositoryFacts(client),
-    run: async (progress) => verificationOutcome(await verifyServedBackup(client, backup, progress)),
+    run: async (progress) =>
+      verificationOutcome(await call(client, "VerifyBackup", { backup }, { subject: "backup", progress })),
   };
 }
 
-/** @param found `unreadableStubs` are the remote segments on the volume that cannot be read back */
-export function verificationOutcome(found: VerifiedStore & { readonly unreadableStubs: readonly string[] }): Outcome {
+export function verificationOutcome(found: Output<"VerifyBackup">): Outcome {
   const rows = found.losses.flatMap(({ key, problem, paths }) =>
     (paths.length > 0 ? paths : ["-"]).map((path) => [`${found.url}/${key}`, problem, path])
   );
@@ -68,7 +70,7 @@ export function verificationOutcome(found: VerifiedStore & { readonly unreadable
   };
 }
 
-export function storeFailures({ isComplete, losses }: VerifiedStore): string[] {
+export function storeFailures({ isComplete, losses }: Pick<Output<"VerifyBackup">, "isComplete" | "losses">): string[] {
   if (losses.length > 0) return [`the object store has lost ${counted(losses.length, "object")}`];
   return isComplete ? [] : ["not every record can be read back"];
 }

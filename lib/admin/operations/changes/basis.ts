@@ -4,6 +4,8 @@ import { ErrorCode } from "../../../base/errors.ts";
 import { exactJson } from "../../../base/int64.ts";
 import { isDenial } from "../../../network/client/broker_refusal.ts";
 import type { ClusterClient, TopicMetadata } from "../../../network/client/cluster_client.ts";
+import type { Condition } from "../../../operations/declaration.ts";
+import { identityChange, valueChange } from "../../../operations/differences.ts";
 
 export interface Fact {
   /** Such as `topic orders`, or `retention.ms of topic orders`. */
@@ -36,6 +38,15 @@ export function topicFacts(topics: readonly TopicMetadata[]): Fact[] {
   );
 }
 
+/** The same for the broker to check. A topic that the caller may not describe is taken to be absent. */
+export function conditionsOf(topics: readonly TopicMetadata[]): Condition[] {
+  return topics.map(({ name, errorCode, topicId, partitions }) =>
+    errorCode === ErrorCode.NONE
+      ? { name: name!, topicId, partitionCount: partitions.length }
+      : { name: name!, topicId: null }
+  );
+}
+
 /** For a planner that does not read these topics itself. */
 export async function readTopicFacts(client: ClusterClient, names: Iterable<string>): Promise<Fact[]> {
   const distinct = [...new Set(names)];
@@ -54,11 +65,7 @@ export function differences(before: readonly Fact[], after: readonly Fact[]): st
   const changed = [...new Map([...before, ...after].map((fact) => [fact.name, fact])).values()]
     .map((fact) => ({ ...fact, was: former.get(fact.name) ?? null, is: present.get(fact.name) ?? null }))
     .filter(({ was, is }) => was !== is);
-  const objects = changed.filter(({ isIdentity }) => isIdentity).map(({ name, was, is }) =>
-    `${name} ${
-      was === null ? "exists now" : is === null ? "no longer exists" : "has been replaced by another with this name"
-    }`
-  );
-  if (objects.length > 0) return objects;
-  return changed.map(({ name, was, is }) => `${name} was ${was ?? "not set"}, and is ${is ?? "not set"} now`);
+  const objects = changed.filter(({ isIdentity }) => isIdentity);
+  if (objects.length > 0) return objects.map(({ name, was, is }) => identityChange(name, was, is));
+  return changed.map(({ name, was, is }) => valueChange(name, was, is));
 }

@@ -7,7 +7,7 @@ import type { ClusterClient, TopicMetadata } from "../../../network/client/clust
 import type { Leaders } from "../../../network/client/leaders.ts";
 import { LATEST, offsetsAt } from "../../../network/client/offsets.ts";
 import { partitionKey } from "../../../partition_state.ts";
-import { brokersWithoutErasure, erase, type Erased, type EraseOrder, joined, tryErasure } from "../erase_requests.ts";
+import { canErase, erase, type Erased, type EraseOrder, joined, tryErasure } from "../erase_requests.ts";
 import { existingTopics } from "../partitions.ts";
 import { topicFacts } from "./basis.ts";
 import { cutFileLines, offsetRanges, receiptLines, recordCount } from "./erasure_receipt.ts";
@@ -54,18 +54,15 @@ export async function planErasure(
   params: Erasure,
   search?: OffsetSearch,
 ): Promise<Plan<Erasure>> {
-  await refuseOlderBrokers(client);
+  if (!await canErase(client)) {
+    throw new CommandFailure("only kaas can erase single records, and these brokers are not kaas");
+  }
   const found = await currentTopics(client, params.targets);
   const topicIds = new Map(found.map(({ name, topicId }) => [name!, topicId]));
-  const leaders = client.leaders();
-  const { orders, gaps } = await ordersOf(leaders, params, search);
-  const doomed = await validated(leaders, orders);
-  const targets = orders.map(({ topic, partition, offsets }) => ({
-    topic,
-    topicId: topicIds.get(topic),
-    partition,
-    offsets,
-  }));
+  const identified = params.targets.map((one) => ({ ...one, topicId: topicIds.get(one.topic)! }));
+  const { orders, gaps } = await ordersOf(client, identified, params.gaps, search);
+  const doomed = await validated(client, orders);
+  const targets = orders.map(({ includesDeleted: _, ...target }) => target);
   const topics = [...topicIds.keys()];
   const loss = lossOf(orders, doomed);
   const unsearched = gaps.reasons.map((reason) => `the search is incomplete: ${reason}`);
@@ -76,9 +73,8 @@ export async function planErasure(
     pinned: { targets, gaps },
     basis: () => topicFacts(found),
     async run(progress) {
-      await currentTopics(client, targets);
       // Also the partitions without offsets: a search no longer finds the records of an interrupted erasure.
-      const { erased, failures } = await erase(client, leaders, orders, progress);
+      const { erased, failures } = await erase(client, loss ? orders : orders.map(withoutOffsets), progress);
       const planned = new Map(doomed.map((one) => [partitionKey(one), one]));
       const receipt = {
         isComplete: failures.length === 0 && unsearched.length === 0,
@@ -98,15 +94,6 @@ export async function planErasure(
   };
 }
 
-async function refuseOlderBrokers(client: ClusterClient): Promise<void> {
-  const nodeIds = await brokersWithoutErasure(client);
-  if (nodeIds.length === 0) return;
-  throw new CommandFailure(
-    `broker ${nodeIds.join(", ")} is an older kaas, or no kaas, and would serve erased records again; ` +
-      "upgrade all brokers first",
-  );
-}
-
 /** @throws {CommandFailure} if a target has another topic's ID */
 async function currentTopics(client: ClusterClient, targets: readonly ErasureTarget[]): Promise<TopicMetadata[]> {
   const topics = await existingTopics(client, [...new Set(targets.map(({ topic }) => topic))]);
@@ -117,20 +104,23 @@ async function currentTopics(client: ClusterClient, targets: readonly ErasureTar
 }
 
 async function ordersOf(
-  leaders: Leaders,
-  { targets, gaps = { undecodedRecords: 0, reasons: [] } }: Erasure,
+  client: ClusterClient,
+  targets: readonly (ErasureTarget & { readonly topicId: string })[],
+  gaps: Gaps = { undecodedRecords: 0, reasons: [] },
   search: OffsetSearch | undefined,
 ): Promise<{ orders: EraseOrder[]; gaps: Gaps }> {
   if (new Set(targets.map(partitionKey)).size < targets.length) throw new CommandFailure("a partition is named twice");
   // No search can see the records that DeleteRecords has left in the first segment, so they all go.
-  const given = targets.map(({ topic, partition, offsets = [] }) => ({
+  const given = targets.map(({ topic, topicId, partition, offsets = [] }) => ({
     topic,
+    topicId,
     partition,
     offsets,
     includesDeleted: true,
   }));
   // A refusal should not have to wait for the end of a long search.
-  await validated(leaders, given.map((order) => ({ ...order, offsets: [] })));
+  await validated(client, given.map(withoutOffsets));
+  const leaders = client.leaders();
   await refuseBeyondEnd(leaders, given.filter(({ offsets }) => offsets.length > 0));
   const open = targets.filter(({ offsets }) => offsets === undefined);
   if (open.length === 0) return { orders: given, gaps };
@@ -138,6 +128,10 @@ async function ordersOf(
   const found = await search(leaders, open);
   const orders = given.map((order) => ({ ...order, offsets: found.offsets.get(partitionKey(order)) ?? order.offsets }));
   return { orders, gaps: found.gaps };
+}
+
+function withoutOffsets(order: EraseOrder): EraseOrder {
+  return { ...order, offsets: [] };
 }
 
 async function refuseBeyondEnd(leaders: Leaders, orders: readonly EraseOrder[]): Promise<void> {
@@ -149,8 +143,8 @@ async function refuseBeyondEnd(leaders: Leaders, orders: readonly EraseOrder[]):
   }
 }
 
-async function validated(leaders: Leaders, orders: readonly EraseOrder[]): Promise<Erased[]> {
-  const { erased, failures } = await tryErasure(leaders, orders);
+async function validated(client: ClusterClient, orders: readonly EraseOrder[]): Promise<Erased[]> {
+  const { erased, failures } = await tryErasure(client, orders);
   if (failures.length === 0) return erased;
   throw new CommandFailure(`${shortList([...new Set(failures)], 3).join("; ")}; nothing was erased`);
 }

@@ -2,10 +2,9 @@
 
 import { CommandFailure } from "../../../base/command_errors.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
-import { tryAccessChangeRequest, tryAccessChangeResponse } from "../../../protocol/messages/try_access_change.ts";
 import type { Acl } from "../../../security/authorization/acl.ts";
 import { aclToWire } from "../../../security/authorization/acl_wire.ts";
-import { requireSuccess } from "../jobs.ts";
+import { call, isKaas } from "../call.ts";
 import type { Loss } from "./plan.ts";
 
 interface AccessChange {
@@ -21,14 +20,13 @@ interface AccessChange {
  * @throws {CommandFailure} if nobody could
  */
 export async function lockoutOf(client: ClusterClient | null, change: AccessChange): Promise<Loss | null> {
-  if (client === null) return null;
-  const [nodeId] = await client.nodeIds();
   // Apache Kafka cannot tell.
-  if (!await client.serves(nodeId, tryAccessChangeRequest)) return null;
+  if (client === null || !await isKaas(client)) return null;
   const onCluster = (acls: readonly Acl[] = []) => acls.filter(({ type }) => type === "cluster").map(aclToWire);
-  const request = { ...change, added: onCluster(change.added), removed: onCluster(change.removed) };
-  const reply = await client.node(nodeId, tryAccessChangeRequest, tryAccessChangeResponse, request);
-  const { callerMayUndo, otherAdministrator } = requireSuccess(change.deletedUser ? "users" : "ACLs", reply, "Alter");
+  const { added, removed, deletedUser } = change;
+  const input = { deletedUser, added: onCluster(added), removed: onCluster(removed) };
+  const subject = deletedUser ? "users" : "ACLs";
+  const { callerMayUndo, otherAdministrator } = await call(client, "TryAccessChange", input, { subject });
   if (callerMayUndo) return null;
   if (otherAdministrator !== null) {
     const effects = [`You could not undo this. ${otherAdministrator} could.`];

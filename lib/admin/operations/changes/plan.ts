@@ -7,6 +7,7 @@ import { CommandFailure } from "../../../base/command_errors.ts";
 import { KafkaError } from "../../../base/errors.ts";
 import { exactJson } from "../../../base/int64.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
+import { noLongerAsShown } from "../../../operations/differences.ts";
 import { differences, type Fact } from "./basis.ts";
 
 /** What an operation has done, in lines for people. */
@@ -88,13 +89,6 @@ export interface Preview<Params> {
 const MAX_GROWTH = 1.5;
 const ESTIMATED = "These figures are estimates. If they grow by more than half before you confirm, nothing is changed.";
 
-/** The cluster has changed since a preview was made. */
-export class StalePreview extends CommandFailure {
-  constructor(readonly changes: readonly string[]) {
-    super(`nothing was changed, because the cluster is no longer as it was shown: ${changes.join("; ")}`);
-  }
-}
-
 /** Returns what several parts of one change destroy together. */
 export function jointLoss(parts: readonly (Loss | null)[]): Loss | null {
   const losses = parts.filter((one) => one !== null);
@@ -134,14 +128,14 @@ export function changesBetween(shown: PlanState, present: PlanState): string[] {
   return shown.digest === present.digest ? [] : ["the change would have other effects now"];
 }
 
-/** Plans again what a person has confirmed. @throws {StalePreview} if that would now do something else */
+/** Plans again what a person has confirmed. @throws {CommandFailure} if that would now do something else */
 export async function confirmedPlan<Params>(
   planner: Planner<Params>,
   { params, state }: Pick<Preview<Params>, "params" | "state">,
 ): Promise<Plan<Params>> {
   const plan = await planner(params);
   const changes = changesBetween(state, (await previewOf(plan, params)).state);
-  if (changes.length > 0) throw new StalePreview(changes);
+  if (changes.length > 0) throw new CommandFailure(noLongerAsShown(changes));
   return plan;
 }
 
@@ -151,24 +145,24 @@ export async function confirmedPlan<Params>(
  * @param client null for a change on the volume
  */
 export async function carryOut(
-  plan: Pick<Plan, "subject" | "run">,
+  plan: Pick<Plan, "subject" | "loss" | "run">,
   client: ClusterClient | null,
   progress: Progress,
 ): Promise<Outcome> {
   // A cluster that cannot be reached at all has certainly not been changed.
   await client?.nodeIds();
   const before = client?.connectionFailures;
-  const outcome = await plan.run(progress).catch((error): Outcome => {
-    const isExpected = error instanceof CommandFailure || error instanceof KafkaError;
-    if (!isExpected || client?.connectionFailures === before) throw error;
-    return { result: null, lines: [], failures: [error.message] };
-  });
+  if (client) client.hasPromisedNoLoss = plan.loss === null;
+  const outcome = await plan.run(progress).finally(() => client && (client.hasPromisedNoLoss = false)).catch(
+    (error): Outcome => {
+      const isExpected = error instanceof CommandFailure || error instanceof KafkaError;
+      if (!isExpected || client?.connectionFailures === before) throw error;
+      return { result: null, lines: [], failures: [error.message] };
+    },
+  );
   if (!outcome.failures?.length || client?.connectionFailures === before) return outcome;
-  return { ...outcome, failures: [doubtAbout(plan.subject), ...outcome.failures], isInDoubt: true };
-}
-
-export function doubtAbout(subject: string): string {
-  return `an answer was lost, so the change of ${subject} may have been made: check before you repeat it`;
+  const doubt = `an answer was lost, so the change of ${plan.subject} may have been made: check before you repeat it`;
+  return { ...outcome, failures: [doubt, ...outcome.failures], isInDoubt: true };
 }
 
 /** Names the first few of many things. */

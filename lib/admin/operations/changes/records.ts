@@ -15,7 +15,7 @@ import { metadataRequest, metadataResponse } from "../../../protocol/messages/me
 import { ZERO_UUID } from "../../../protocol/schema.ts";
 import { operationBits } from "../../../security/authorization/acl.ts";
 import { describeConfigs, ResourceType } from "../configs.ts";
-import { brokersWithoutErasure, erase } from "../erase_requests.ts";
+import { canErase, erase, type EraseOrder } from "../erase_requests.ts";
 import { existingTopics } from "../partitions.ts";
 import { topicFacts, valueFact } from "./basis.ts";
 import { cutFileLines } from "./erasure_receipt.ts";
@@ -39,6 +39,7 @@ export interface RecordDeletion {
  */
 export async function planRecordDeletion(client: ClusterClient, params: RecordDeletion): Promise<Plan<RecordDeletion>> {
   const topics = await existingTopics(client, [...new Set(params.cuts.map(({ topic }) => topic))]);
+  const topicIds = new Map(topics.map(({ name, topicId }) => [name, topicId]));
   await refuseCompacted(client, topics.map(({ name }) => name!));
   const ends = new Map<Cut, number>();
   const unreached = await findOffsets(client.leaders(), params.cuts, LATEST, (cut, end) => ends.set(cut, end))
@@ -63,7 +64,11 @@ export async function planRecordDeletion(client: ClusterClient, params: RecordDe
     ],
     async run(progress) {
       const { done, failures } = await deleteRecords(client, cuts);
-      const removal = await removeBytes(client, done, progress);
+      const removal = await removeBytes(
+        client,
+        done.map((one) => ({ ...one, topicId: topicIds.get(one.topic)! })),
+        progress,
+      );
       const names = [...new Set(done.map(({ topic }) => topic))];
       const rows = done.map(({ topic, partition, logStartOffset }) => [topic, partition, logStartOffset]);
       return {
@@ -99,7 +104,7 @@ async function refuseCompacted(client: ClusterClient, names: readonly string[]):
 /** Kafka's DeleteRecords only moves the start of the log, and leaves the bytes in the segment that has that start. */
 async function removeBytes(
   client: ClusterClient,
-  keys: readonly TopicPartition[],
+  keys: readonly Omit<EraseOrder, "offsets">[],
   progress: Progress,
 ): Promise<{ areBytesGone: boolean; warnings: string[]; failures: string[] }> {
   if (keys.length === 0) return { areBytesGone: false, warnings: [], failures: [] };
@@ -107,16 +112,14 @@ async function removeBytes(
     ...shortList(reasons),
     "the records are deleted, but their bytes may remain: repeat the deletion",
   ];
-  const older = await brokersWithoutErasure(client).catch((error: Error) => error);
-  if (older instanceof Error) return { areBytesGone: false, warnings: [], failures: unfinished([older.message]) };
-  if (older.length > 0) {
-    const warning = `The bytes stay until their whole segment is deleted: broker ${
-      older.join(", ")
-    } cannot erase them.`;
+  const erases = await canErase(client).catch((error: Error) => error);
+  if (erases instanceof Error) return { areBytesGone: false, warnings: [], failures: unfinished([erases.message]) };
+  if (!erases) {
+    const warning = "The bytes stay until their whole segment is deleted: only kaas can erase them.";
     return { areBytesGone: false, warnings: [warning], failures: [] };
   }
-  const orders = keys.map(({ topic, partition }) => ({ topic, partition, offsets: [], includesDeleted: true }));
-  const { erased, failures } = await erase(client, client.leaders(), orders, progress);
+  const orders = keys.map((key) => ({ ...key, offsets: [], includesDeleted: true }));
+  const { erased, failures } = await erase(client, orders, progress);
   const areBytesGone = failures.length === 0;
   return {
     areBytesGone,

@@ -7,22 +7,14 @@ import { counted } from "../../../base/counted.ts";
 import { ErrorCode } from "../../../base/errors.ts";
 import { tableLines } from "../../../base/text_table.ts";
 import { activeGroupsText } from "../../../broker/backup/snapshots/active_groups.ts";
-import type { CloneReport } from "../../../broker/backup/snapshots/topic_recovery.ts";
-import type { TopicRestoreReport } from "../../../broker/backup/topic_restore.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
-import { restoreBackedUpTopic } from "../backup.ts";
+import type { Output } from "../../../operations/table.ts";
+import { call } from "../call.ts";
 import { restoreLines, retentionLines } from "../restore_text.ts";
-import {
-  cloneTopic,
-  deletedTopicLines,
-  holeLines,
-  listDeletedTopics,
-  tryUndelete,
-  undeleteTopic,
-} from "../snapshots.ts";
-import { identityFact, readTopicFacts, topicFacts } from "./basis.ts";
+import { deletedTopicLines, holeLines, listDeletedTopics } from "../snapshots.ts";
+import { conditionsOf, identityFact, topicFacts } from "./basis.ts";
 import { atMostDropped, countDropped, droppedLine } from "./dropped_records.ts";
-import type { Plan, Progress } from "./plan.ts";
+import { jointLoss, type Plan, type Progress } from "./plan.ts";
 import { spansOf } from "./record_counts.ts";
 import { endangeredRecords } from "./removed_records.ts";
 import { configsOf, type Settings } from "./settings.ts";
@@ -67,34 +59,49 @@ export async function planUndeletion(client: ClusterClient, params: Undeletion):
       `topic ${newName} already exists: choose another name (--as NAME), or replace that topic (--replace)`,
     );
   }
-  const order = { topic, topicId: found[0].topicId, newName, replaces, configs: configsOf(params.settings) };
+  const order = { topic, topicId: found[0].topicId, newName, replaces: isTaken, configs: configsOf(params.settings) };
+  const subject = `topic ${newName}`;
   // The deleted topic goes once it is back, so no copy of these records stays.
   const endangered = endangeredRecords(order.configs).map((text) =>
     `${newName}: records ${text} may be deleted for good.`
   );
   const spans = isTaken ? await spansOf(client, present) : null;
-  const count = spans && await countDropped(client, spans, await tryUndelete(client, order));
+  const count = spans &&
+    await countDropped(
+      client,
+      spans,
+      await call(client, "TryUndelete", { topic, topicId: order.topicId, newName }, { subject }),
+    );
   const dropped = isTaken ? [droppedLine(newName, count)] : [];
   return {
     subject: `the deleted topic ${topic}`,
-    loss: endangered.length === 0 ? null : {
-      question: `Undelete ${topic} with settings that may delete its records?`,
-      effects: [
-        ...endangered,
-        "To have them counted first, undelete the topic without these settings, and then alter it.",
-      ],
-    },
+    loss: jointLoss([
+      !isTaken ? null : {
+        question: `Replace ${newName}?`,
+        effects: [`The present ${newName} is deleted.`],
+        estimate: { lines: dropped, count: count?.count ?? 0 },
+      },
+      endangered.length === 0 ? null : {
+        question: `Undelete ${topic} with settings that may delete its records?`,
+        effects: [
+          ...endangered,
+          "To have them counted first, undelete the topic without these settings, and then alter it.",
+        ],
+      },
+    ]),
     effects: [
       endangered.length === 0
         ? `${topic} comes back with its records, its settings and its groups' offsets.`
         : `${topic} comes back with the records that these settings keep, its other settings and its groups' offsets.`,
-      ...isTaken ? [`The present ${newName} is deleted.`] : [],
       LIFTED_RETENTION,
     ],
-    estimate: isTaken ? { lines: dropped, count: count?.count ?? 0 } : undefined,
     basis: () => [identityFact(`the deleted topic ${topic}`, order.topicId), ...topicFacts([present])],
     async run(progress) {
-      const result = await undeleteTopic(client, order, progress);
+      const result = await call(client, "UndeleteTopic", order, {
+        subject,
+        conditions: conditionsOf([present]),
+        progress,
+      });
       const left = counted(result.leftGroupCount, "group");
       return {
         result,
@@ -129,6 +136,9 @@ export interface Copy extends Recovery {
     );
 }
 
+type CloneReport = Output<"CloneTopic">;
+type TopicRestoreReport = Output<"RestoreTopic">;
+
 /** What a broker has done for a copy, or would do. */
 interface Attempt {
   readonly report: CloneReport | TopicRestoreReport;
@@ -143,18 +153,25 @@ export async function planCopy(client: ClusterClient, params: Copy): Promise<Pla
   if (kind === "clone" && topic === newName) {
     throw new UsageError(["a clone needs a new name; kaas topics restore replaces a topic"]);
   }
-  const order = { topic, newName, timeMs, configs: configsOf(params.settings) };
-  const { topics } = await client.metadata(kind === "restore" ? [topic] : []);
-  const replaced = topics.find(({ errorCode }) => errorCode === ErrorCode.NONE);
   const replaces = kind === "restore";
+  const isOfLive = "snapshot" in from && from.snapshot === null;
+  const { topics } = await client.metadata(replaces || isOfLive ? [topic] : []);
+  const replaced = topics.find(({ errorCode }) => replaces && errorCode === ErrorCode.NONE);
+  const order = { topic, newName, timeMs, replaces: replaced !== undefined, configs: configsOf(params.settings) };
   const attempt = async (validateOnly: boolean, progress?: Progress): Promise<Attempt> => {
+    const options = { subject: `topic ${newName}`, conditions: conditionsOf(topics), progress };
     if ("backup" in from) {
-      const given = { ...order, ...from, replaces, validateOnly, acceptsLosses: from.acceptsLosses && !validateOnly };
-      const report = await restoreBackedUpTopic(client, given, progress);
+      const given = { ...order, ...from, validateOnly, acceptsLosses: from.acceptsLosses && !validateOnly };
+      const report = await call(client, "RestoreTopic", given, options);
       return { report, notes: earlierTopicLines(params, report), lines: (notes) => backupLines(params, report, notes) };
     }
     const { snapshot, groups = [], acceptsLosses = false } = from;
-    const report = await cloneTopic(client, { ...order, snapshot, groups, validateOnly, acceptsLosses }, progress);
+    const report = await call(
+      client,
+      "CloneTopic",
+      { ...order, snapshot, groups, validateOnly, acceptsLosses },
+      options,
+    );
     const notes = holeLines(report.holes);
     if (replaces) return { report, notes, lines: (notes) => rewindLines(report, notes) };
     const warnings = absentGroups(topic, groups, report);
@@ -197,9 +214,8 @@ export async function planCopy(client: ClusterClient, params: Copy): Promise<Pla
       ...endangered,
       LIFTED_RETENTION,
     ],
-    basis: async () => [
+    basis: () => [
       ...topicFacts(topics),
-      ...await readTopicFacts(client, replaces || "backup" in from || from.snapshot !== null ? [] : [topic]),
       ...trial && "snapshot" in trial.report ? [identityFact("the snapshot", trial.report.snapshot)] : [],
     ],
     async run(progress) {

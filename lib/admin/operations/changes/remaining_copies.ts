@@ -4,8 +4,8 @@ import { shellWord } from "../../../base/advice.ts";
 import { timeText } from "../../../base/text_table.ts";
 import type { TopicCopy } from "../../../broker/backup/snapshots/topic_copies.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
-import { backupStatus } from "../backup.ts";
-import { copiesOf, listDeletedTopics, listSnapshots } from "../snapshots.ts";
+import { call } from "../call.ts";
+import { backupStatus, listDeletedTopics, listSnapshots } from "../snapshots.ts";
 
 type Exposure = Pick<TopicCopy, "servesErased" | "hasUnsearched">;
 
@@ -93,7 +93,10 @@ export async function findCopies(client: ClusterClient, topics: readonly string[
 
 /** Leaves out those topics themselves. */
 async function copiesOfAll(client: ClusterClient, topics: readonly string[]): Promise<TopicCopy[]> {
-  const all = await Array.fromAsync(topics, (topic) => copiesOf(client, { topic }));
+  const all = await Array.fromAsync(
+    topics,
+    (topic) => call(client, "FindCopies", { topic }, { subject: `topic ${topic}` }),
+  );
   return all.flat().filter(({ place, name }) => place !== "live" || !topics.includes(name));
 }
 

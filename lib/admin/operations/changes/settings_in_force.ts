@@ -4,9 +4,8 @@ import { withoutUnit } from "../../../base/units.ts";
 import { brokerSynonyms, type TopicSettingName } from "../../../config/topic_settings.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
 import { describeConfigsRequest, describeConfigsResponse } from "../../../protocol/messages/describe_configs.ts";
-import { trySettingsChangeRequest, trySettingsChangeResponse } from "../../../protocol/messages/try_settings_change.ts";
+import { call, isKaas } from "../call.ts";
 import { type Resource, ResourceType } from "../configs.ts";
-import { requireSuccess } from "../jobs.ts";
 
 /** The same changes of one or more resources. Null removes a value. */
 export interface Change {
@@ -41,12 +40,9 @@ export async function settingsInForce<Name extends string>(
 ): Promise<InForce<Name>[]> {
   const changes = Array.from(change.changes, ([name, value]) => ({ name, value: value && withoutUnit(name, value) }));
   const request = { altered: change.resources, changes, described, settings };
-  const { results } = await client.serves(nodeId, trySettingsChangeRequest)
-    ? requireSuccess(
-      "settings",
-      await client.node(nodeId, trySettingsChangeRequest, trySettingsChangeResponse, request),
-    )
-    : { results: await typedValues(client, nodeId, request) };
+  const results = await isKaas(client, nodeId)
+    ? await call(client, "TrySettingsChange", request, { subject: "settings", to: nodeId })
+    : await typedValues(client, nodeId, request);
   const byName = (values: readonly (string | null)[]) =>
     Object.fromEntries(settings.map((name, at) => [name, values[at] ?? undefined])) as InForce<Name>["before"];
   return results.map(({ name, before, after }) => ({ name, before: byName(before), after: byName(after) }));

@@ -1,9 +1,11 @@
 /** Creates and deletes snapshots. */
 
+import { CommandFailure } from "../../../base/command_errors.ts";
 import { sizeText } from "../../../base/text_table.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
-import { createSnapshot, deleteSnapshot, holeLines, listSnapshots, snapshotContent } from "../snapshots.ts";
-import { identityFact, NO_BASIS, unlessHidden } from "./basis.ts";
+import { call } from "../call.ts";
+import { holeLines, listSnapshots, snapshotContent } from "../snapshots.ts";
+import { identityFact, NO_BASIS } from "./basis.ts";
 import { forEachItem, type Plan } from "./plan.ts";
 
 export interface SnapshotCreation {
@@ -18,7 +20,7 @@ export function planSnapshot(client: ClusterClient, params: SnapshotCreation): P
     loss: null,
     basis: NO_BASIS,
     async run(progress) {
-      const result = await createSnapshot(client, params, progress);
+      const result = await call(client, "CreateSnapshot", params, { subject: "snapshot", progress });
       return {
         result,
         lines: [`snapshot ${result.id} created: ${snapshotContent(result)}, ${sizeText(result.bytes)}`],
@@ -33,21 +35,28 @@ export interface SnapshotDeletion {
   readonly snapshots: readonly string[];
 }
 
-export function planSnapshotDeletion(client: ClusterClient, { snapshots }: SnapshotDeletion): Plan {
+export async function planSnapshotDeletion(client: ClusterClient, { snapshots }: SnapshotDeletion): Promise<Plan> {
+  const all = await listSnapshots(client);
+  const idOf = (given: string) => all.findLast(({ id, name }) => id === given || name === given)?.id;
+  const doomed = snapshots.filter((given) => idOf(given) !== undefined);
+  const absent = snapshots.filter((given) => idOf(given) === undefined).map((given) => `there is no snapshot ${given}`);
+  if (doomed.length === 0) throw new CommandFailure(absent.join("; "));
   return {
     subject: `snapshot ${snapshots.join(", ")}`,
     loss: {
-      question: `Permanently delete ${snapshots.join(", ")}?`,
+      question: `Permanently delete ${doomed.join(", ")}?`,
       effects: ["Records that only the snapshot still has are gone for good. Topics and clones keep theirs."],
     },
-    async basis() {
-      const all = await listSnapshots(client).catch(unlessHidden);
-      const idOf = (given: string) => all.find(({ id, name }) => id === given || name === given)?.id;
-      return snapshots.map((given) => identityFact(`snapshot ${given}`, idOf(given)));
-    },
+    basis: () => snapshots.map((given) => identityFact(`snapshot ${given}`, idOf(given))),
     async run() {
-      const { done, failures } = await forEachItem(snapshots, (snapshot) => deleteSnapshot(client, snapshot));
-      return { result: done, lines: done.map(({ id }) => `snapshot ${id} deleted`), failures };
+      const remove = (given: string) =>
+        call(client, "DeleteSnapshot", { id: idOf(given)! }, { subject: `snapshot ${given}` });
+      const { done, failures } = await forEachItem(doomed, remove);
+      return {
+        result: done,
+        lines: done.map(({ id }) => `snapshot ${id} deleted`),
+        failures: [...absent, ...failures],
+      };
     },
   };
 }

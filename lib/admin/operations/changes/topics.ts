@@ -6,17 +6,16 @@ import { counted } from "../../../base/counted.ts";
 import { ErrorCode } from "../../../base/errors.ts";
 import { timeText } from "../../../base/text_table.ts";
 import { isInternalTopic } from "../../../cluster/topics/topic_name.ts";
-import { BrokerRefusal, type Permission } from "../../../network/client/broker_refusal.ts";
-import type { ClusterClient } from "../../../network/client/cluster_client.ts";
+import { BrokerRefusal, type Permission, requireSuccess } from "../../../network/client/broker_refusal.ts";
+import type { ClusterClient, TopicMetadata } from "../../../network/client/cluster_client.ts";
 import { createPartitionsRequest, createPartitionsResponse } from "../../../protocol/messages/create_partitions.ts";
 import { createTopicsRequest, createTopicsResponse } from "../../../protocol/messages/create_topics.ts";
 import { deleteTopicsRequest, deleteTopicsResponse } from "../../../protocol/messages/delete_topics.ts";
-import { listDeletedTopicsRequest } from "../../../protocol/messages/snapshots.ts";
 import { ZERO_UUID } from "../../../protocol/schema.ts";
+import { call, isKaas } from "../call.ts";
 import { ResourceType } from "../configs.ts";
-import { requireSuccess } from "../jobs.ts";
 import { existingTopics } from "../partitions.ts";
-import { listDeletedTopics, purgeTopic } from "../snapshots.ts";
+import { listDeletedTopics } from "../snapshots.ts";
 import { identityFact, NO_BASIS, topicFacts } from "./basis.ts";
 import { forEachItem, jointLoss, type Plan, shortList } from "./plan.ts";
 import { remainingCopies } from "./remaining_copies.ts";
@@ -137,15 +136,18 @@ export interface TopicDeletion {
 }
 
 export async function planTopicDeletion(client: ClusterClient, params: TopicDeletion): Promise<Plan> {
-  const keepsTopics = await client.serves((await client.nodeIds())[0], listDeletedTopicsRequest);
+  const keepsTopics = await isKaas(client);
   const purges = keepsTopics && params.purges === true;
   const wanted = new Set(params.topics);
   const earlier = (purges ? await listDeletedTopics(client) : []).filter(({ name }) => wanted.has(name));
   const { topics: found } = await client.metadata([...wanted]);
-  // A name that the plan leaves out is not sent either, since somebody may create that topic meanwhile.
-  const isAbsent = ({ errorCode }: TopicResult) => errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
-  const present = found.filter((topic) => !isAbsent(topic));
+  const present = found.filter(({ errorCode }) => errorCode === ErrorCode.NONE);
   const doomed = new Set([...present, ...earlier].map(({ name }) => name!));
+  const isAbsent = ({ errorCode }: TopicResult) => errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
+  const skipped = found.filter((one) =>
+    !present.includes(one) && !(isAbsent(one) && (params.ifExists || doomed.has(one.name!)))
+  );
+  if (doomed.size === 0 && skipped.length > 0) throw new CommandFailure(failuresOf(skipped, "Delete").join("; "));
   const names = [...doomed].join(", ");
   const fate = keepsTopics && !purges ? "It can be undeleted for a while." : "That cannot be undone.";
   return {
@@ -159,23 +161,17 @@ export async function planTopicDeletion(client: ClusterClient, params: TopicDele
     },
     basis: () => topicFacts(found),
     async run() {
-      const { responses } = await client.controller(deleteTopicsRequest, deleteTopicsResponse, {
-        topics: present.map(({ name }) => ({ name, topicId: ZERO_UUID })),
-        topicNames: present.map(({ name }) => name!),
-        timeoutMs: client.timeoutMs,
-      });
-      const results = [...responses, ...found.filter(isAbsent)];
-      // A topic that was there, and is absent now, may have been deleted by an attempt whose answer was lost.
-      const gone = results.filter((one) =>
-        one.errorCode === ErrorCode.NONE || (isAbsent(one) && doomed.has(one.name!))
+      const refused = await deleteTopics(client, present);
+      const gone = [...present, ...earlier].filter(({ name }) => !refused.some((one) => one.name === name));
+      const purged = await forEachItem(
+        purges ? gone : [],
+        ({ name, topicId }) => purge(client, { topic: name!, topicId }),
       );
-      const purged = await forEachItem(purges ? gone : [], ({ name }) => purgeTopic(client, { topic: name! }));
       const kept = keepsTopics && !purges ? await listDeletedTopics(client) : [];
       const expiries = new Map(kept.map(({ topicId, expiresMs }) => [topicId, expiresMs]));
-      const ids = new Map(found.map(({ name, topicId }) => [name, topicId]));
-      const result = gone.map(({ name }) => ({ topic: name!, expiresMs: expiries.get(ids.get(name)!) ?? null }));
-      const refused = [...new Set(results).difference(new Set(gone))].filter((one) =>
-        !params.ifExists || !isAbsent(one)
+      const result = Array.from(
+        Map.groupBy(gone, ({ name }) => name!),
+        ([topic, [{ topicId }]]) => ({ topic, expiresMs: expiries.get(topicId) ?? null }),
       );
       return {
         result,
@@ -183,10 +179,27 @@ export async function planTopicDeletion(client: ClusterClient, params: TopicDele
           `topic ${topic} deleted${expiresMs === null ? "" : `; it can be undeleted until ${timeText(expiresMs)}`}`
         ),
         warnings: purges ? await remainingCopies(client, result.map(({ topic }) => topic)) : [],
-        failures: [...failuresOf(refused, "Delete"), ...purged.failures],
+        failures: [...failuresOf([...refused, ...skipped], "Delete"), ...purged.failures],
       };
     },
   };
+}
+
+/** Deletes by ID, so that a repeated request cannot reach a later topic of the same name. Returns the refusals. */
+async function deleteTopics(client: ClusterClient, topics: readonly TopicMetadata[]): Promise<TopicResult[]> {
+  const { responses } = await client.controller(deleteTopicsRequest, deleteTopicsResponse, {
+    topics: topics.map(({ name, topicId }) => ({ name: topicId === ZERO_UUID ? name : null, topicId })),
+    topicNames: topics.map(({ name }) => name!),
+    timeoutMs: client.timeoutMs,
+  });
+  const names = new Map(topics.map(({ name, topicId }) => [topicId, name]));
+  // A topic that is absent now may have been deleted by an attempt whose answer was lost.
+  return responses.filter(({ errorCode }) => errorCode !== ErrorCode.NONE && errorCode !== ErrorCode.UNKNOWN_TOPIC_ID)
+    .map((one) => ({ ...one, name: one.name ?? names.get(one.topicId)! }));
+}
+
+function purge(client: ClusterClient, deleted: TopicPurge): Promise<boolean> {
+  return call(client, "PurgeTopic", deleted, { subject: `topic ${deleted.topic}` });
 }
 
 export interface TopicPurge {
@@ -206,7 +219,7 @@ export function planTopicPurge(client: ClusterClient, { topic, topicId }: TopicP
     },
     basis: () => [identityFact(`the deleted topic ${topic}`, topicId)],
     async run() {
-      const isPurged = await purgeTopic(client, { topic, topicId }) > 0;
+      const isPurged = await purge(client, { topic, topicId });
       if (!isPurged) return { result: [], lines: [], failures: [`the deleted topic ${topic} is no longer kept`] };
       return {
         result: [{ topic }],

@@ -32,6 +32,7 @@ import type { TopicDefinition } from "../../../cluster/topics/deleted_topics.ts"
 import { definitionOf, type Topic, type Topics } from "../../../cluster/topics/topic_registry.ts";
 import type { BrokerConfig } from "../../../config/broker_config.ts";
 import type { InterBrokerConnections } from "../../../network/client/broker_connections.ts";
+import type { Progress } from "../../../operations/declaration.ts";
 import { snapshotStepRequest, snapshotStepResponse } from "../../../protocol/messages/snapshots.ts";
 import type { Replacement } from "../../../volume/disk/atomic_replace.ts";
 import { ignoreDiskError } from "../../../volume/disk/disk.ts";
@@ -39,7 +40,6 @@ import type { Platform } from "../../../volume/platform.ts";
 import type { Cluster } from "../../partitions/leadership/cluster_view.ts";
 import { ClusterCut } from "./cluster_cut.ts";
 import { retryDuringFailover, unavailable } from "./failures.ts";
-import type { Progress } from "./jobs.ts";
 import { OFFLINE, SnapshotParticipant, type Step, type StepReply, type StepRequest } from "./snapshot_participant.ts";
 
 export interface SnapshotParams {

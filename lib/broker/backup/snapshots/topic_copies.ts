@@ -18,6 +18,7 @@ import { definitionOf, type Topics } from "../../../cluster/topics/topic_registr
 import type { FolderTopicStore } from "../../../cluster/topics/topic_store.ts";
 import type { BrokerConfig } from "../../../config/broker_config.ts";
 import { isCompacted, overridesFromJson } from "../../../config/topic_config.ts";
+import type { Output } from "../../../operations/table.ts";
 import { abortedIn, copiedEndOf, holesOf, type LogImage, offsetsOf } from "../../../storage/image/log_image.ts";
 import type { DetachedImage } from "../../../storage/image/point_in_time.ts";
 import type { FolderResources } from "../../../storage/log/resources.ts";
@@ -32,29 +33,8 @@ import { snapshotExpiryMs } from "./snapshot_maintenance.ts";
 
 const AT_ONCE = 4;
 
-/** The records of a live partition that it keeps if a copy replaces it. */
-export interface KeptRecords {
-  readonly offsets: readonly OffsetRange[];
-  /** False if the copy may have more, whose history is unknown. */
-  readonly isExact: boolean;
-  /** The transactions that are open in the copy, and are aborted there. */
-  readonly aborted: readonly { readonly producerId: number; readonly firstOffset: number }[];
-}
-
-/** A topic that may have records of another, which is its *original* here. */
-export interface TopicCopy {
-  readonly place: "snapshot" | "deleted" | "live";
-  readonly name: string;
-  /** That of the snapshot, or else of the topic. */
-  readonly id: string;
-  readonly relation: "source" | "clone" | "dead letters";
-  /** Whether a client can get records from it that were erased from the original. */
-  readonly servesErased: boolean;
-  /** Whether it may have records that the original lacks, so that no search of that has seen them. */
-  readonly hasUnsearched: boolean;
-  /** When it is gone at the latest. Null if it does not expire. */
-  readonly goneByMs: number | null;
-}
+export type KeptRecords = Output<"TryUndelete">[number];
+export type TopicCopy = Output<"FindCopies">[number];
 
 interface CopiedLog extends ErasingLog {
   readonly holes?: readonly OffsetRange[];

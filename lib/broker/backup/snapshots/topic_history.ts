@@ -11,6 +11,7 @@ import { mapLimited } from "../../../base/async/map_limited.ts";
 import { ErrorCode, KafkaError } from "../../../base/errors.ts";
 import type { GroupOffset, TopicDefinition } from "../../../cluster/topics/deleted_topics.ts";
 import type { Topics } from "../../../cluster/topics/topic_registry.ts";
+import type { Progress } from "../../../operations/declaration.ts";
 import { nextOffset } from "../../../protocol/records/batch.ts";
 import { linkingFrom, writeLog } from "../../../storage/image/log_image.ts";
 import { type DetachedImage, imageAt } from "../../../storage/image/point_in_time.ts";
@@ -18,7 +19,6 @@ import type { FolderResources } from "../../../storage/log/resources.ts";
 import { withUnservedLog } from "../../../storage/unserved_log.ts";
 import { ignoreDiskError } from "../../../volume/disk/disk.ts";
 import type { Platform } from "../../../volume/platform.ts";
-import type { Progress } from "./jobs.ts";
 
 const AT_ONCE = 4;
 

@@ -14,12 +14,7 @@ import {
   RestoredSettings,
   type RetentionReport,
 } from "../../../backup/restored_settings.ts";
-import {
-  holesIn,
-  type Snapshot,
-  type SnapshotHole,
-  type SnapshotStore,
-} from "../../../backup/snapshots/snapshot_store.ts";
+import { holesIn, type Snapshot, type SnapshotStore } from "../../../backup/snapshots/snapshot_store.ts";
 import { latestOf, readCoordinators } from "../../../backup/snapshots/stored_coordinators.ts";
 import { mapLimited } from "../../../base/async/map_limited.ts";
 import { expiryMs, finishesWithin } from "../../../base/clock.ts";
@@ -34,8 +29,8 @@ import type { TopicContent } from "../../../cluster/topics/topic_staging.ts";
 import type { FolderTopicStore } from "../../../cluster/topics/topic_store.ts";
 import type { BrokerConfig } from "../../../config/broker_config.ts";
 import { isCompacted, overridesToJson } from "../../../config/topic_config.ts";
-import { cloneTopicRequest, undeleteTopicRequest } from "../../../protocol/messages/snapshots.ts";
-import { type ValueOf, ZERO_UUID } from "../../../protocol/schema.ts";
+import type { Progress } from "../../../operations/declaration.ts";
+import type { Order, Output } from "../../../operations/table.ts";
 import { withoutHoles } from "../../../storage/image/image_holes.ts";
 import { type DetachOptions, EMPTY_IMAGE, linkingFrom, writeLog } from "../../../storage/image/log_image.ts";
 import type { FolderResources } from "../../../storage/log/resources.ts";
@@ -44,11 +39,10 @@ import { withUnservedLog } from "../../../storage/unserved_log.ts";
 import { ignoreDiskError } from "../../../volume/disk/disk.ts";
 import type { Platform } from "../../../volume/platform.ts";
 import type { Cluster } from "../../partitions/leadership/cluster_view.ts";
-import { type ActiveGroups, ActiveGroupsError } from "./active_groups.ts";
+import { ActiveGroupsError } from "./active_groups.ts";
 import type { CoordinatorCalls } from "./coordinator_calls.ts";
-import type { Progress } from "./jobs.ts";
 import type { Snapshots, WriteWatch } from "./snapshots.ts";
-import { keptBy, type KeptRecords, type TopicCopies } from "./topic_copies.ts";
+import { keptBy, type TopicCopies } from "./topic_copies.ts";
 import type { PastTopic, TopicHistory } from "./topic_history.ts";
 
 /** A topic that is to appear with records. */
@@ -89,36 +83,8 @@ export interface InstalledTopic extends Topic {
   readonly former: readonly { readonly start: number; readonly end: number }[] | null;
 }
 
-/** What a clone or restore has done, or would do. */
-export interface CloneReport extends ActiveGroups {
-  readonly topic: string;
-  /** Null if nothing was done. */
-  readonly topicId: string | null;
-  /** Null if the records come from the topic itself. */
-  readonly snapshot: string | null;
-  /** A snapshot from before the chosen time that has older records, which were deleted since; or null. */
-  readonly olderRecordsIn: string | null;
-  /** No limit is lifted yet if nothing was done. */
-  readonly retention: RetentionReport;
-  /** `presentEndOffset` is that of the topic to be replaced. */
-  readonly partitions: readonly {
-    partition: number;
-    startOffset: number;
-    endOffset: number;
-    presentEndOffset: number | null;
-  }[];
-  /** By partition. Empty if no topic would be replaced. */
-  readonly kept: readonly KeptRecords[];
-  readonly holes: readonly SnapshotHole[];
-  readonly former: InstalledTopic["former"];
-  readonly offsets: readonly GroupOffset[];
-  /** The share groups whose state goes along. */
-  readonly shareGroups: readonly string[];
-}
-
-type Order<Request> = Omit<Request, "jobId" | "configs"> & Pick<Installation, "configs">;
-type UndeleteOrder = Order<ValueOf<typeof undeleteTopicRequest>>;
-type CloneOrder = Order<ValueOf<typeof cloneTopicRequest>>;
+type CloneReport = Output<"CloneTopic">;
+type CloneOrder = Order<"CloneTopic">;
 
 /** What a clone or restore is made from. */
 interface CloneSources {
@@ -187,24 +153,18 @@ export class TopicRecovery {
     });
   }
 
-  /** Returns the one deleted topic that is meant. */
-  async findDeleted(params: Pick<UndeleteOrder, "topic" | "topicId">): Promise<DeletedTopic> {
-    const [topic, other] = (await this.deleted()).filter((one) => isMeant(params, one));
-    if (topic === undefined) {
-      throw new KafkaError(ErrorCode.RESOURCE_NOT_FOUND, `no deleted topic ${params.topic} is kept`);
-    }
-    if (other !== undefined) {
-      throw new KafkaError(ErrorCode.DUPLICATE_RESOURCE, `several deleted topics are named ${params.topic}`);
-    }
+  async findDeleted({ topic: name, topicId }: Order<"PurgeTopic">): Promise<DeletedTopic> {
+    const topic = (await this.deleted()).find((one) => one.name === name && one.topicId === topicId);
+    if (topic === undefined) throw new KafkaError(ErrorCode.RESOURCE_NOT_FOUND, `no deleted topic ${name} is kept`);
     return topic;
   }
 
-  /** Removes deleted topics permanently, and returns how many. */
-  async purge(params: Pick<UndeleteOrder, "topic" | "topicId">): Promise<number> {
+  /** Removes a deleted topic permanently. Resolves to whether it was there. */
+  async purge({ topic: name, topicId }: Order<"PurgeTopic">): Promise<boolean> {
     const { topicStore } = this.options;
-    const found = (await topicStore.deleted.list()).filter((one) => isMeant(params, one));
-    for (const topic of found) await topicStore.deletion.purge(topic);
-    return found.length;
+    const topic = (await topicStore.deleted.list()).find((one) => one.name === name && one.topicId === topicId);
+    if (topic !== undefined) await topicStore.deletion.purge(topic);
+    return topic !== undefined;
   }
 
   /**
@@ -212,7 +172,7 @@ export class TopicRecovery {
    * `leftGroupCount` counts the other groups. Transactions that are still open in the topic abort.
    */
   async undelete(
-    params: UndeleteOrder & { movesGroup(groupId: string): boolean },
+    params: Order<"UndeleteTopic"> & { movesGroup(groupId: string): boolean },
     progress?: Progress,
   ): Promise<InstalledTopic & { readonly leftGroupCount: number }> {
     const { disk, dataFolder, folders, topicStore, topics, coordinatorCalls } = this.options;
@@ -263,11 +223,11 @@ export class TopicRecovery {
     return { ...installed, leftGroupCount: leftGroups.size };
   }
 
-  /** Clones or restores a topic; see `cloneTopicRequest`. A restored topic's former state stays as a snapshot. */
+  /** Clones or restores a topic. A restored topic's former state stays as a snapshot. */
   async clone(params: CloneOrder, progress?: Progress): Promise<CloneReport> {
     const { topics, snapshots, snapshotStore, coordinatorCalls } = this.options;
     const { topic: name, newName, validateOnly } = params;
-    const replaces = name === newName ? topics.get(name) : undefined;
+    const replaces = name === newName && params.replaces ? topics.get(name) : undefined;
     this.#plan(newName, replaces);
     const activeGroups = replaces ? await coordinatorCalls.activeGroupsOf(replaces) : [];
     if (!validateOnly) refuseIfActive(activeGroups);
@@ -517,7 +477,7 @@ export class TopicRecovery {
 }
 
 /** Returns the offsets of `past`, overruled by `later`. Those beyond the end of their partition move back. */
-function offsetsWithin({ offsets, partitions }: PastTopic, later: readonly GroupOffset[]): GroupOffset[] {
+function offsetsWithin({ offsets, partitions }: PastTopic, later: readonly GroupOffset[]): CloneReport["offsets"] {
   return latestOf([...offsets, ...later])
     .filter(({ partition }) => partition in partitions)
     .map((one) => ({ ...one, offset: Math.min(Number(one.offset), partitions[one.partition].endOffset) }));
@@ -527,10 +487,6 @@ function offsetsWithin({ offsets, partitions }: PastTopic, later: readonly Group
 function originsOf({ name, topic }: Installation): string[] | undefined {
   const origins = [...new Set([...topic.origins ?? [], topic.name ?? name])].filter((origin) => origin !== name);
   return origins.length > 0 ? origins : undefined;
-}
-
-function isMeant({ topic, topicId }: Pick<UndeleteOrder, "topic" | "topicId">, deleted: DeletedTopic): boolean {
-  return deleted.name === topic && (topicId === ZERO_UUID || topicId === deleted.topicId);
 }
 
 function refuseIfActive(activeGroups: readonly string[]): void {

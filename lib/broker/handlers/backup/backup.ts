@@ -1,31 +1,34 @@
-/** DescribeBackup, RunBackup, VerifyBackup and RestoreTopic: APIs of kaas, which the controller serves. And IncrementStep. */
+/** The operations on backups, which the controller serves, and IncrementStep. */
 
 import { CommandFailure } from "../../../base/command_errors.ts";
 import { ErrorCode, KafkaError } from "../../../base/errors.ts";
 import { errorText } from "../../../base/observability/logger.ts";
 import { NO_BACKUPS } from "../../../config/backup_settings.ts";
 import {
-  describeBackupRequest,
-  describeBackupResponse,
   EMPTY_INCREMENT_REPLY,
   incrementStepRequest,
   incrementStepResponse,
-  restoreTopicRequest,
-  restoreTopicResponse,
-  runBackupRequest,
-  runBackupResponse,
-  verifyBackupRequest,
-  verifyBackupResponse,
 } from "../../../protocol/messages/snapshots.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import type { Backups } from "../../backup/backups.ts";
-import { refusalOfFailure } from "../../backup/snapshots/failures.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
-import { errorFor, withoutHiddenTopics } from "../shared/hidden_names.ts";
-import { isKaasTool, jobHandler } from "../shared/own_apis.ts";
+import { withoutHiddenTopics } from "../shared/hidden_names.ts";
+import type { Handlers } from "../shared/own_apis.ts";
 import type { Broker } from "../shared/served_broker.ts";
 
 const TURNED_OFF = "backup.url is none, which the cluster remembers; to make backups, start the brokers with a URL";
+const WITHOUT_BACKUPS = {
+  url: null,
+  intervalMs: 0,
+  ageMs: null,
+  erasureMs: -1,
+  backups: [],
+  running: [],
+  problems: [],
+  neededUrls: [],
+  formerUrls: [],
+  pins: [],
+};
 
 /** Runs `work`. Whatever the object store or its thread has failed with becomes the text of an error response. */
 async function withBackups<T>(broker: Broker, work: (backups: Backups) => Promise<T>): Promise<T> {
@@ -40,59 +43,44 @@ async function withBackups<T>(broker: Broker, work: (backups: Backups) => Promis
   }
 }
 
-export function describeBackupHandler(
+export function backupHandlers(
   broker: Broker,
-): CheckingHandler<ValueOf<typeof describeBackupRequest>, InputOf<typeof describeBackupResponse>> {
-  const none = { url: null, intervalMs: 0, ageMs: -1, backups: [], running: [], problems: [] };
+): Handlers<"DescribeBackup" | "RunBackup" | "VerifyBackup" | "RestoreTopic"> {
   return {
-    request: describeBackupRequest,
-    response: describeBackupResponse,
-    largeReplies: true,
-    isListedFor: isKaasTool,
-    async handle({ assesses }, _context, access) {
+    async DescribeBackup({ assesses }, { access }) {
       const notes = broker.config.given()["backup.url"] === NO_BACKUPS ? [TURNED_OFF] : [];
-      if (broker.backups() === null) return { ...none, notes };
-      try {
-        const sees = (topic: string) => access.sees("topic", topic);
-        const status = await withBackups(broker, (backups) => backups.status(sees, assesses));
-        const problems = status.problems.map((text) => withoutHiddenTopics(access, text));
-        return { ...status, problems, notes: [...notes, ...status.notes ?? []] };
-      } catch (error) {
-        return { ...none, ...errorFor(access, refusalOfFailure(error)) };
-      }
+      if (broker.backups() === null) return { ...WITHOUT_BACKUPS, notes };
+      const sees = (topic: string) => access.sees("topic", topic);
+      const status = await withBackups(broker, (backups) => backups.status(sees, assesses));
+      const problems = status.problems.map((text) => withoutHiddenTopics(access, text));
+      return { ...status, problems, notes: [...notes, ...status.notes] };
+    },
+
+    async RunBackup({ acceptsLosses }, { access, progress }) {
+      const sees = (topic: string) => access.sees("topic", topic);
+      const report = await withBackups(broker, (backups) => backups.run(acceptsLosses, sees, progress));
+      access.changed("backup made", { backup: report.id, acceptsLosses });
+      return report;
+    },
+
+    async VerifyBackup({ backup }, { access, progress }) {
+      const found = await withBackups(broker, (backups) => backups.verify(backup, progress));
+      access.changed("backup verified", { backup: found.id, lostObjects: found.losses.length });
+      return {
+        ...found,
+        gaps: found.gaps.filter(({ topic }) => access.sees("topic", topic)),
+        verdict: found.verdict.map((line) => withoutHiddenTopics(access, line)),
+        unreadableStubs: found.unreadableStubs.map((path) => withoutHiddenTopics(access, path)),
+      };
+    },
+
+    async RestoreTopic(order, { access, progress }) {
+      const report = await withBackups(broker, (backups) => backups.restoreTopic(order, progress));
+      const { newName: topic, topic: from, validateOnly } = order;
+      if (!validateOnly) access.changed("topic restored", { topic, from, url: report.url, backup: report.id });
+      return report;
     },
   };
-}
-
-export function runBackupHandler(broker: Broker) {
-  return jobHandler(broker, runBackupRequest, runBackupResponse, async ({ acceptsLosses }, access, progress) => {
-    const sees = (topic: string) => access.sees("topic", topic);
-    const report = await withBackups(broker, (backups) => backups.run(acceptsLosses, sees, progress));
-    access.changed("backup made", { backup: report.id, acceptsLosses });
-    return report;
-  });
-}
-
-export function verifyBackupHandler(broker: Broker) {
-  return jobHandler(broker, verifyBackupRequest, verifyBackupResponse, async ({ backup }, access, progress) => {
-    const found = await withBackups(broker, (backups) => backups.verify(backup, progress));
-    access.changed("backup verified", { backup: found.id, lostObjects: found.losses.length });
-    return {
-      ...found,
-      gaps: found.gaps.filter(({ topic }) => access.sees("topic", topic)),
-      verdict: found.verdict.map((line) => withoutHiddenTopics(access, line)),
-      unreadableStubs: found.unreadableStubs.map((path) => withoutHiddenTopics(access, path)),
-    };
-  });
-}
-
-export function restoreTopicHandler(broker: Broker) {
-  return jobHandler(broker, restoreTopicRequest, restoreTopicResponse, async (params, access, progress) => {
-    const report = await withBackups(broker, (backups) => backups.restoreTopic(params, progress));
-    const { newName: topic, topic: from, validateOnly } = params;
-    if (!validateOnly) access.changed("topic restored", { topic, from, url: report.url, backup: report.id });
-    return report;
-  });
 }
 
 export function incrementStepHandler(

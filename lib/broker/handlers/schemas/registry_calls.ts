@@ -4,41 +4,17 @@ import { Buffer } from "node:buffer";
 import { ErrorCode } from "../../../base/errors.ts";
 import { BROKER_PRINCIPAL, userPrincipal } from "../../../base/principal.ts";
 import { deferReply, type Handler } from "../../../network/server/handler.ts";
-import {
-  callRegistryRequest,
-  callRegistryResponse,
-  forwardRegistryCallRequest,
-  forwardRegistryCallResponse,
-} from "../../../protocol/messages/schema_registry.ts";
+import { forwardRegistryCallRequest, forwardRegistryCallResponse } from "../../../protocol/messages/schema_registry.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
-import {
-  MAX_REQUEST_BYTES,
-  type RegistryCall,
-  RegistryCode,
-  RegistryError,
-  type RegistryReply,
-} from "../../../registry/api.ts";
-import { isKaasTool } from "../shared/own_apis.ts";
+import { MAX_REQUEST_BYTES, RegistryCode, RegistryError, type RegistryReply } from "../../../registry/api.ts";
+import type { Handlers } from "../shared/own_apis.ts";
 import type { Broker } from "../shared/served_broker.ts";
 
-type Request = ValueOf<typeof callRegistryRequest>;
-type Response = InputOf<typeof callRegistryResponse>;
-
-export function callRegistryHandler(broker: Pick<Broker, "schemas">): Handler<Request, Response> {
-  return {
-    request: callRegistryRequest,
-    response: callRegistryResponse,
-    largeReplies: true,
-    isListedFor: isKaasTool,
-    async handle(request, context) {
-      if (request.body.length > MAX_REQUEST_BYTES) {
-        return responseOf(
-          new RegistryError(RegistryCode.TOO_LARGE, `the request exceeds ${MAX_REQUEST_BYTES >> 20} MiB`).reply,
-        );
-      }
-      return responseOf(await (await broker.schemas.service()).call(callOf(request), context));
-    },
-  };
+export function callRegistry(broker: Broker): Handlers["CallRegistry"] {
+  return async (call, { context }) =>
+    Buffer.byteLength(call.body) > MAX_REQUEST_BYTES
+      ? new RegistryError(RegistryCode.TOO_LARGE, `the request exceeds ${MAX_REQUEST_BYTES >> 20} MiB`).reply
+      : await (await broker.schemas.service()).call(call, context);
 }
 
 export function forwardRegistryCallHandler(
@@ -48,8 +24,8 @@ export function forwardRegistryCallHandler(
     request: forwardRegistryCallRequest,
     response: forwardRegistryCallResponse,
     betweenBrokers: true,
-    handle({ user, isBroker, clientHost, ...request }) {
-      const call = callOf(request);
+    handle({ user, isBroker, clientHost, method, path, body }) {
+      const call = { method, path, body: Buffer.from(body).toString() };
       const caller = { principal: isBroker ? BROKER_PRINCIPAL : userPrincipal(user), clientHost };
       return deferReply(
         broker.schemas.service().then((service) => service.answerForwarded(call, caller))
@@ -59,11 +35,7 @@ export function forwardRegistryCallHandler(
   };
 }
 
-function callOf({ method, path, body }: Request): RegistryCall {
-  return { method, path, body: Buffer.from(body).toString() };
-}
-
-function responseOf(reply: RegistryReply | null): Response {
+function responseOf(reply: RegistryReply | null): InputOf<typeof forwardRegistryCallResponse> {
   if (reply === null) return { errorCode: ErrorCode.NOT_COORDINATOR, status: 0, body: new Uint8Array() };
   return { status: reply.status, body: Buffer.from(reply.body) };
 }

@@ -14,9 +14,6 @@ import type { Broker } from "./served_broker.ts";
 /** Does not reveal whether the topic exists. */
 export const TOPIC_DENIED = refuse(ErrorCode.TOPIC_AUTHORIZATION_FAILED, "Topic authorization failed.");
 
-/** The APIs that Kafka lacks have keys from here on. */
-export const FIRST_OWN_KEY = 900;
-
 /** A handler that takes part in authorization or auditing. */
 export interface CheckingHandler<Req, Res> extends Omit<Handler<Req, Res>, "handle"> {
   handle(request: Req, context: RequestContext, access: Access): Reply<Res> | Promise<Reply<Res>>;
@@ -72,7 +69,6 @@ export function guardFor(broker: Pick<Broker, "authorizer">) {
   ): GuardedHandler => {
     const api = handler.request.name.replace(/Request$/, "");
     const { members } = handler.response;
-    const isOwn = handler.request.apiKey >= FIRST_OWN_KEY;
     const checks = rules.filter((rule) => rule !== anyone && rule !== perItem);
     assert(!rules.includes(perItem) || handler.handle.length === 3, `${api} ignores its access`);
     const canDeny = handler.denied !== undefined || members.some(({ name }) => name === "errorCode");
@@ -89,7 +85,7 @@ export function guardFor(broker: Pick<Broker, "authorizer">) {
             {
               ...Object.fromEntries(members.map(({ name, spec }) => [name, defaultOf(spec)])),
               errorCode,
-              errorMessage: isOwn && access.lacked ? `this needs the permission ${access.lacked}` : null,
+              errorMessage: null,
             };
         }
         return handler.handle(request, context, access);

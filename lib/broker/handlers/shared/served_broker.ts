@@ -13,8 +13,7 @@ import type { Topics } from "../../../cluster/topics/topic_registry.ts";
 import type { BrokerConfig } from "../../../config/broker_config.ts";
 import type { BrokerConnections } from "../../../network/client/broker_connections.ts";
 import type { ListenerInfo } from "../../../network/server/handler.ts";
-import { describeHealthResponse } from "../../../protocol/messages/operations.ts";
-import type { ValueOf } from "../../../protocol/schema.ts";
+import type { Output } from "../../../operations/table.ts";
 import type { Authentication } from "../../../security/authentication/authentication.ts";
 import type { AclStore } from "../../../security/authorization/acl_store.ts";
 import type { Authorizer } from "../../../security/authorization/authorizer.ts";
@@ -22,7 +21,6 @@ import type { ClientQuotas } from "../../../security/quotas/client_quotas.ts";
 import type { QuotaStore } from "../../../security/quotas/quota_store.ts";
 import type { Disk } from "../../../volume/disk/disk.ts";
 import type { Backups } from "../../backup/backups.ts";
-import { Jobs } from "../../backup/snapshots/jobs.ts";
 import { Snapshots } from "../../backup/snapshots/snapshots.ts";
 import type { TopicCopies } from "../../backup/snapshots/topic_copies.ts";
 import { TopicRecovery } from "../../backup/snapshots/topic_recovery.ts";
@@ -30,6 +28,7 @@ import type { Measurements } from "../../metrics/broker_metrics.ts";
 import type { ClientTelemetry } from "../../metrics/client_telemetry.ts";
 import type { ClientTraffic } from "../../metrics/client_traffic.ts";
 import type { TopicTraffic } from "../../metrics/topic_traffic.ts";
+import { Confirmations } from "../../operations/confirmations.ts";
 import type { AwaitedRetries } from "../../partitions/awaited_retries.ts";
 import type { BatchThread } from "../../partitions/batch_thread.ts";
 import type { HandoverWaits } from "../../partitions/clients/handover_waits.ts";
@@ -87,7 +86,7 @@ export interface Broker {
   readonly snapshots: Snapshots;
   readonly copies: Pick<TopicCopies, "of" | "keptByDeleted">;
   readonly recovery: TopicRecovery;
-  readonly jobs: Jobs;
+  readonly confirmations: Confirmations;
   /** Returns null without `backup.url`. */
   backups(): Backups | null;
   /** Requests to other brokers. */
@@ -115,8 +114,8 @@ export interface Broker {
   readonly health: {
     summary(
       withDetails: boolean,
-    ): Pick<ValueOf<typeof describeHealthResponse>, "uptimeMs" | "connections" | "problems">;
-    partitions(): ValueOf<typeof describeHealthResponse>["partitions"];
+    ): Pick<Output<"DescribeHealth">, "uptimeMs" | "connections" | "problems">;
+    partitions(): Output<"DescribeHealth">["partitions"];
     metrics(): Iterable<Metric>;
   };
   readonly placement: Placement;

@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { cpSync, existsSync, rmSync } from "node:fs";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
-import { eraseRecordsRequest, eraseRecordsResponse } from "../../../../lib/protocol/messages/erase_records.ts";
 import { produceRequest, produceResponse } from "../../../../lib/protocol/messages/produce.ts";
 import { nextOffset } from "../../../../lib/protocol/records/batch.ts";
 import { buildBatch } from "../../../../lib/protocol/records/record.ts";
@@ -11,6 +10,7 @@ import { archived, follow, pathsIn } from "../../../support/backup/support.ts";
 import { steadyClock } from "../../../support/brokers/steady_clock.ts";
 import { batchesOf, fetchedRecords } from "../../../support/brokers/wire_broker.ts";
 import { committedBatches } from "../../../support/clients/committed_values.ts";
+import { asItIs, tryOperation } from "../../../support/clients/operations.ts";
 import { TransactionalClient } from "../../../support/clients/transactional_client.ts";
 import { admin, adminText, tryAdmin } from "../../../support/processes/admin.ts";
 import { until } from "../../../support/processes/broker_process.ts";
@@ -314,9 +314,10 @@ export class Life implements AsyncDisposable {
     if (record === undefined) return;
     const command = `erase ${topic.name}:0 --offset ${record.offset} --yes`;
     const site = this.#site;
+    const confirmed = await asItIs(site.wire.client, topic.name);
     site.callsUntilCrash = this.random.below(150);
     const request = { topic: topic.name, partition: 0, offsets: [record.offset] };
-    const interrupted = site.wire.client.call(eraseRecordsRequest, eraseRecordsResponse, 0, request).catch(() => {});
+    const interrupted = tryOperation(site.wire.client, "EraseRecords", request, confirmed).catch(() => {});
     void interrupted.then(() => site.callsUntilCrash = 0);
     await until(() => site.callsUntilCrash <= 0, "the crash");
     await this.crash();

@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
-import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { groupShardOf } from "../../../../lib/cluster/membership/shard_layout.ts";
 import { Compression } from "../../../../lib/protocol/records/batch.ts";
 import { buildBatch } from "../../../../lib/protocol/records/record.ts";
@@ -17,6 +16,7 @@ import { steadyClock } from "../../../support/brokers/steady_clock.ts";
 import { batchOf, WireBroker } from "../../../support/brokers/wire_broker.ts";
 import { committedValues } from "../../../support/clients/committed_values.ts";
 import { type Loose, LooseClient, plainUsers } from "../../../support/clients/loose_client.ts";
+import { operate } from "../../../support/clients/operations.ts";
 import { TransactionalClient } from "../../../support/clients/transactional_client.ts";
 import { Queue } from "../../../support/groups/share_client.ts";
 import { tryAdmin } from "../../../support/processes/admin.ts";
@@ -342,16 +342,6 @@ Deno.test("snapshots schedule takes and expires snapshots, but keeps manual ones
   assert.match(await ok(wire, "snapshots schedule --off"), /no snapshots/);
 });
 
-/** Runs a job of kaas's own APIs as a user. No other user may see it. */
-async function runJob(user: LooseClient, other: LooseClient, api: string, order: object) {
-  const jobId = crypto.randomUUID();
-  let reply = await user.call(api, { jobId, ...order });
-  while (reply.errorCode === 0 && !reply.result) reply = await user.call("DescribeJob", { jobId });
-  assert.equal((await other.call("DescribeJob", { jobId })).errorCode, ErrorCode.RESOURCE_NOT_FOUND);
-  assert.equal(reply.errorMessage, null);
-  return JSON.parse(new TextDecoder().decode(reply.result));
-}
-
 Deno.test("An undelete renames only the offsets of groups that the caller may read, and jobs are audited", async () => {
   const { logged, logger } = loggedLines();
   const listeners = ["PLAINTEXT://127.0.0.1:0", "SASL_PLAINTEXT://127.0.0.1:0"];
@@ -371,7 +361,8 @@ Deno.test("An undelete renames only the offsets of groups that the caller may re
   await root.grant({ type: "group", name: "own", patternType: "prefix" });
   const undeleteAs = async (newName: string) => {
     await wire.deleteTopic("t");
-    const { leftGroupCount } = await runJob(alice, root, "UndeleteTopic", { topic: "t", newName });
+    const [{ topicId }] = await operate(root.raw, "ListDeletedTopics");
+    const { leftGroupCount } = await operate(alice.raw, "UndeleteTopic", { topic: "t", topicId, newName });
     const positionsOf = async (group: string) => {
       const queue = new Queue(() => wire.client, newName, `${group}-queue`);
       await until(async () => await queue.position() !== null, "the share group's position");
@@ -380,9 +371,9 @@ Deno.test("An undelete renames only the offsets of groups that the caller may re
     return [leftGroupCount, await positionsOf("own"), await positionsOf("other")];
   };
   assert.deepEqual(await undeleteAs("t"), [0, [1, 1], [1, 1]]);
-  await runJob(alice, root, "CloneTopic", { topic: "t", newName: "mine" });
+  await operate(alice.raw, "CloneTopic", { topic: "t", newName: "mine" });
   assert.deepEqual(await undeleteAs("u"), [2, [1, 1], [-1, -1]]);
-  await runJob(alice, root, "CreateSnapshot", { name: null, topics: null });
+  await operate(alice.raw, "CreateSnapshot", { name: null, topics: null });
   const changes = logged.filter((line) =>
     line.principal === "User:alice" && /^(topic|snapshot)/.test(String(line.message))
   );
@@ -405,6 +396,6 @@ Deno.test("A job that fails on a partition does not name a topic that the caller
   const root = new LooseClient(wire.client);
   await root.grant({ type: "cluster", operation: "Alter" });
   const order = { name: null, topics: null };
-  await assert.rejects(runJob(alice, root, "CreateSnapshot", order), /…\/0/);
-  await assert.rejects(runJob(root, alice, "CreateSnapshot", order), /secret\/0/);
+  await assert.rejects(operate(alice.raw, "CreateSnapshot", order), /…\/0/);
+  await assert.rejects(operate(root.raw, "CreateSnapshot", order), /secret\/0/);
 });

@@ -6,18 +6,19 @@
 import assert from "node:assert/strict";
 import { operations } from "../../../../lib/admin/console/server/thread.ts";
 import { ErrorCode, errorName } from "../../../../lib/base/errors.ts";
-import { FIRST_OWN_KEY } from "../../../../lib/broker/handlers/shared/guard.ts";
+import { operations as table } from "../../../../lib/operations/table.ts";
 import { ZERO_UUID } from "../../../../lib/protocol/schema.ts";
 import { type Acl, aclText } from "../../../../lib/security/authorization/acl.ts";
 import { startServed } from "../../../clients/console/served.ts";
 import { batchOf, WireClient } from "../../../support/brokers/wire_broker.ts";
 import { aclOf, type Loose, LooseClient, plainUsers, servedApis } from "../../../support/clients/loose_client.ts";
+import { asItIs, operate, tryOperation } from "../../../support/clients/operations.ts";
 import { commitOffset, succeeds, transactionalAt } from "../../../support/clients/wire_transactions.ts";
 import { Queue } from "../../../support/groups/share_client.ts";
 import { until } from "../../../support/processes/broker_process.ts";
 import { freePort } from "../../../support/processes/ports.ts";
 import { temporaryFolder } from "../../../support/volumes/temporary_folder.ts";
-import { API_ROWS, CONSOLE_ROWS, type Row } from "./rows.ts";
+import { API_ROWS, BETWEEN_BROKERS, CONSOLE_ROWS, type Row } from "./rows.ts";
 
 const DENIAL = /needs the permission/i;
 const SECRET = /secret\.topic|secret-group/;
@@ -28,9 +29,10 @@ interface Answer {
   readonly text: string;
 }
 
-Deno.test("Each of kaas's own APIs and each operation of the console has a row", () => {
-  const own = servedApis.keys().filter((name) => servedApis.get(name)!.request.apiKey >= FIRST_OWN_KEY);
-  assert.deepEqual(new Set(own), new Set(Object.keys(API_ROWS)));
+Deno.test("Each of kaas's own APIs and operations, and each of the console, has a row", () => {
+  const own = servedApis.keys().filter((name) => servedApis.get(name)!.request.apiKey >= 900 && name !== "Operation");
+  assert.deepEqual(new Set(own), new Set(BETWEEN_BROKERS));
+  assert.deepEqual(new Set(Object.keys(table)), new Set(Object.keys(API_ROWS)));
   assert.deepEqual(new Set(operations.keys()), new Set(Object.keys(CONSOLE_ROWS)));
 });
 
@@ -49,22 +51,11 @@ async function populate(root: LooseClient): Promise<void> {
   await queue.begin();
   await succeeds(() => queue.heartbeat("member"));
   await transactionalAt(wire, "payer");
-  const body = new TextEncoder().encode(JSON.stringify({ schema: '"string"' }));
+  const body = JSON.stringify({ schema: '"string"' });
   for (const subject of ["orders-value", "secret.topic-value"]) {
     const request = { method: "POST", path: `/subjects/${subject}/versions`, body };
-    await until(async () => (await root.call("CallRegistry", request)).status === 200, "the registry");
+    await until(async () => (await operate(root.raw, "CallRegistry", request)).status === 200, "the registry");
   }
-}
-
-/** Sends a request, and waits for the end of the job that it starts, if any. */
-async function callApi(client: LooseClient, api: string, input: object): Promise<Answer> {
-  const jobId = crypto.randomUUID();
-  const startsJob = servedApis.get(api)!.request.members.some(({ name }) => name === "jobId");
-  let reply = await client.call(api, { jobId, ...input });
-  while (startsJob && !reply.errorCode && !reply.result) reply = await client.call("DescribeJob", { jobId });
-  const readable = (_: string, value: Loose) => value instanceof Uint8Array ? new TextDecoder().decode(value) : value;
-  const error = reply.errorCode ? `${errorName(reply.errorCode)}: ${reply.errorMessage}` : null;
-  return { error, text: JSON.stringify(reply, readable) };
 }
 
 Deno.test("kaas's own APIs and the console need the rights for what they read and write", async (t) => {
@@ -85,10 +76,21 @@ Deno.test("kaas's own APIs and the console need the rights for what they read an
   await populate(root);
   const { body: token } = await broker.call("login", {}, { authorization: `Basic ${btoa("alice:secret")}` });
 
+  async function withIds(input: Loose): Promise<Loose> {
+    const deleted = await operate(root.raw, "ListDeletedTopics");
+    const topicId = deleted.find((one: Loose) => one.name === input.topic)?.topicId ?? ZERO_UUID;
+    return input.topicId === "deletedId" ? { ...input, topicId } : input;
+  }
+
+  async function callApi(name: string, input: Loose): Promise<Answer> {
+    const confirmed = input.replaces ? await asItIs(root.raw, input.newName) : {};
+    const reply = await tryOperation(alice.raw, name, await withIds(input), confirmed);
+    const error = reply.errorCode ? `${errorName(reply.errorCode)}: ${reply.errorMessage}` : null;
+    return { error, text: JSON.stringify(reply) };
+  }
+
   async function callConsole(name: string, input: Loose): Promise<Answer> {
-    const { topics } = await root.call("ListDeletedTopics", {});
-    const topicId = topics.find((one: Loose) => one.name === input.topic)?.topicId ?? ZERO_UUID;
-    const filled = input.topicId === "deletedId" ? { ...input, topicId } : input;
+    const filled = await withIds(input);
     const text = await (await broker.post(name, filled, { "kaas-token": token })).text();
     return { error: /\{"error":.*/.exec(text)?.[0] ?? null, text };
   }
@@ -122,15 +124,18 @@ Deno.test("kaas's own APIs and the console need the rights for what they read an
     assert.match(error ?? "", fails ?? /^$/, `${JSON.stringify(input)}: ${error}`);
   }
 
-  for (const [api, rows] of Object.entries(API_ROWS)) {
-    await t.step(api, async () => {
-      if (rows !== "brokers only") {
-        for (const row of rows) await check(row, (input) => callApi(alice, api, input));
-        return;
-      }
+  for (const [name, rows] of Object.entries(API_ROWS)) {
+    await t.step(name, async () => {
+      for (const row of rows) await check(row, (input) => callApi(name, input));
+    });
+  }
+  for (const api of BETWEEN_BROKERS) {
+    await t.step(`${api} is only for brokers`, async () => {
       const everything = (["topic", "group"] as const).map((type) => aclOf({ type, name: "*", operation: "All" }));
       await grantOnly([...everything, aclOf({ type: "cluster", operation: "All" })]);
-      assert.equal((await alice.call(api, {})).errorCode, ErrorCode.CLUSTER_AUTHORIZATION_FAILED);
+      const reply = await alice.call(api, { positions: [{ topic: "orders" }] });
+      if (api === "DescribeLag") assert.deepEqual(reply.results, []);
+      else assert.equal(reply.errorCode, ErrorCode.CLUSTER_AUTHORIZATION_FAILED);
     });
   }
   for (const [name, rows] of Object.entries(CONSOLE_ROWS)) {

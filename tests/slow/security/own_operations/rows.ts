@@ -4,6 +4,7 @@
  */
 
 import type { Operations } from "../../../../lib/admin/console/server/operations/operation.ts";
+import type { OperationName } from "../../../../lib/operations/table.ts";
 import type { Acl, AclOperation, ResourceKind } from "../../../../lib/security/authorization/acl.ts";
 import { aclOf } from "../../../support/clients/loose_client.ts";
 
@@ -50,8 +51,11 @@ export interface Row {
   readonly listsAllPartitions?: true;
 }
 
-/** No ACL admits a client to an API between brokers. */
-export type Rows = readonly Row[] | "brokers only";
+/** No ACL admits a client to these APIs. */
+export const BETWEEN_BROKERS = [
+  ...["DescribeLag", "ForwardRegistryCall", "ShareState", "VerifyShareTopic", "AppendDeadLetters"],
+  ...["SnapshotStep", "IncrementStep", "RestoreOffsets", "AbortTransactions"],
+];
 
 /** The rows of an operation that makes the topic `name` with the records of `source`. */
 function copies(name: string, source: string, input: object, own: Pick<Row, "writes">): Row {
@@ -70,7 +74,9 @@ const movesPartitions = { ...administers, listsAllPartitions: true } as const;
 const replaces = (topic: string) => ({ writes: [WRITE.cluster(), WRITE.deletion(topic)] });
 const configures = (topic: string) => ({ writes: [WRITE.cluster(), WRITE.settings(topic)] });
 
-export const API_ROWS: Readonly<Record<string, Rows>> = {
+const deleted = { topicId: "deletedId" };
+
+export const API_ROWS: Readonly<Record<OperationName, readonly Row[]>> = {
   DescribeStatus: [
     { input: { includeSizes: true }, reads: [READ.cluster(), READ.topic("orders")], shows: /"sizes":\[.*orders/ },
     {
@@ -79,7 +85,11 @@ export const API_ROWS: Readonly<Record<string, Rows>> = {
       shows: /"billing","partitions":\[.*orders/,
     },
   ],
-  DescribeLag: [{ input: { positions: [{ topic: "orders" }] }, reads: [READ.topic("orders")], shows: /"lag":\d/ }],
+  DescribeLag: [{
+    input: { positions: [{ topic: "orders", partition: 0, offset: 0 }] },
+    reads: [READ.topic("orders")],
+    shows: /"lag":\d/,
+  }],
   DescribeClients: [{ reads: [READ.cluster()], shows: /"clientId"/ }],
   DescribeHealth: [{ input: { includePartitions: true }, reads: [READ.brokerSettings()] }],
   DrainBroker: [{ input: { nodeId: 0, action: "status" }, ...movesPartitions }],
@@ -98,15 +108,17 @@ export const API_ROWS: Readonly<Record<string, Rows>> = {
     },
   ],
   EraseRecords: [
-    { input: { topic: "orders", offsets: [], includesDeleted: true }, writes: [WRITE.deletion("orders")] },
     {
-      input: { topic: "orders", offsets: [0], validateOnly: true },
+      input: { topic: "orders", partition: 0, offsets: [], includesDeleted: true },
+      writes: [WRITE.deletion("orders")],
+    },
+    {
+      input: { topic: "orders", partition: 0, offsets: [0], validateOnly: true },
       reads: [READ.records("orders")],
       writes: [WRITE.deletion("orders")],
     },
   ],
   FinishErasure: [{ input: { topic: "orders" }, writes: [WRITE.deletion("orders")] }],
-  DescribeJob: [{ fails: /does not know this job/ }],
   CreateSnapshot: [{ input: { name: "api", topics: null }, ...administers }],
   ListSnapshots: [{ reads: [READ.cluster()] }],
   CloneTopic: [
@@ -118,36 +130,47 @@ export const API_ROWS: Readonly<Record<string, Rows>> = {
       { groups: ["billing"] },
       { writes: [WRITE.cluster(), WRITE.offsets("billing"), WRITE.offsetsIn("clone-offsets")] },
     ),
-    copies("clone", "clone", { timeMs: 2 ** 45 }, replaces("clone")),
+    copies("clone", "clone", { timeMs: 2 ** 45, replaces: true }, replaces("clone")),
     {
-      ...copies("orders", "orders", { snapshot: "api" }, replaces("orders")),
+      ...copies("orders", "orders", { replaces: true, snapshot: "api" }, replaces("orders")),
       fails: /1 group that you may not describe/,
     },
-    copies("orders", "orders", { snapshot: "api", validateOnly: true }, replaces("orders")),
+    copies("orders", "orders", { replaces: true, snapshot: "api", validateOnly: true }, replaces("orders")),
   ],
-  DeleteSnapshot: [{ input: { snapshot: "api" }, ...administers }],
+  DeleteSnapshot: [{ input: { id: "api" }, ...administers }],
   ListDeletedTopics: [{ reads: [READ.topic("gone-1")], shows: /gone-1/ }],
   FindCopies: [{ input: { topic: "orders" }, reads: [READ.topic("orders")] }],
-  TryUndelete: [{ input: { topic: "gone-1", newName: "orders" }, reads: [READ.topic("gone-1"), READ.topic("orders")] }],
-  PurgeTopic: [{ input: { topic: "gone-1" }, writes: [WRITE.deletion("gone-1")] }],
+  TryUndelete: [{
+    input: { topic: "gone-1", ...deleted, newName: "orders" },
+    reads: [READ.topic("gone-1"), READ.topic("orders")],
+  }],
+  PurgeTopic: [{ input: { topic: "gone-1", ...deleted }, writes: [WRITE.deletion("gone-1")] }],
   UndeleteTopic: [
-    { input: { topic: "gone-2", newName: "gone-2" }, writes: [WRITE.deletion("gone-2"), WRITE.newTopic("gone-2")] },
     {
-      input: { topic: "gone-3", newName: "gone-3", configs },
+      input: { topic: "gone-2", ...deleted, newName: "gone-2" },
+      writes: [WRITE.deletion("gone-2"), WRITE.newTopic("gone-2")],
+    },
+    {
+      input: { topic: "gone-3", ...deleted, newName: "gone-3", configs },
       writes: [WRITE.deletion("gone-3"), WRITE.newTopic("gone-3"), WRITE.settings("gone-3")],
     },
-    copies("renamed", "gone-4", {}, { writes: [WRITE.deletion("gone-4")] }),
-    copies("renamed", "gone-5", { replaces: true }, { writes: [WRITE.deletion("gone-5"), WRITE.deletion("renamed")] }),
+    copies("renamed", "gone-4", { ...deleted }, { writes: [WRITE.deletion("gone-4")] }),
+    copies(
+      "renamed",
+      "gone-5",
+      { ...deleted, replaces: true },
+      { writes: [WRITE.deletion("gone-5"), WRITE.deletion("renamed")] },
+    ),
     {
       ...copies(
         "orders",
         "gone-6",
-        { replaces: true },
+        { ...deleted, replaces: true },
         { writes: [WRITE.deletion("gone-6"), WRITE.deletion("orders")] },
       ),
       fails: /1 group that you may not describe/,
     },
-    { ...copies("secret_topic", "gone-6", {}, { writes: [WRITE.deletion("gone-6")] }), fails: /collides/ },
+    { ...copies("secret_topic", "gone-6", { ...deleted }, { writes: [WRITE.deletion("gone-6")] }), fails: /collides/ },
   ],
   ImportTopics: [{
     input: { topics: ["imported"] },
@@ -164,14 +187,6 @@ export const API_ROWS: Readonly<Record<string, Rows>> = {
   ],
   // The routes have their rows in `http_test.ts` and `tenants_test.ts` of `tests/slow/registry`.
   CallRegistry: [{ input: { method: "GET", path: "/subjects" }, reads: [READ.topic("orders")], shows: /orders-value/ }],
-  ForwardRegistryCall: "brokers only",
-  ShareState: "brokers only",
-  VerifyShareTopic: "brokers only",
-  AppendDeadLetters: "brokers only",
-  SnapshotStep: "brokers only",
-  IncrementStep: "brokers only",
-  RestoreOffsets: "brokers only",
-  AbortTransactions: "brokers only",
 };
 
 const orders = { topic: "orders" };

@@ -5,7 +5,8 @@ import { UsageError } from "../../../../base/command_errors.ts";
 import { ErrorCode } from "../../../../base/errors.ts";
 import { parseAddress } from "../../../../base/ip_address.ts";
 import { BrokerRefusal } from "../../../../network/client/broker_refusal.ts";
-import { type ClusterClient } from "../../../../network/client/cluster_client.ts";
+import type { ClusterClient } from "../../../../network/client/cluster_client.ts";
+import { list, text } from "../../../../operations/declaration.ts";
 import {
   matchesAclFilter,
   operationCodes,
@@ -19,7 +20,7 @@ import { planQuotas } from "../../../operations/changes/settings.ts";
 import { planPassword, planUserDeletion } from "../../../operations/changes/users.ts";
 import { describeQuotas } from "../../../operations/configs.ts";
 import { servedUsers } from "../../../operations/users.ts";
-import { byName, change, list, query, text } from "./operation.ts";
+import { byName, change, query } from "./operation.ts";
 
 function nameIn<Name extends string>(codes: Record<Name, number>) {
   return z.literal(Object.keys(codes) as Name[]);

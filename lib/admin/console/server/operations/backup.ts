@@ -1,10 +1,11 @@
 /** Backups. */
 
 import * as z from "zod";
+import { text } from "../../../../operations/declaration.ts";
 import { planBackup, planVerification } from "../../../operations/changes/backup.ts";
 import { planCopy } from "../../../operations/changes/recovery.ts";
 import { backupHealth } from "../../../operations/health.ts";
-import { change, query, text, textsByName } from "./operation.ts";
+import { change, query, textsByName } from "./operation.ts";
 
 const acceptsLosses = z.boolean().default(false);
 

@@ -1,14 +1,14 @@
 /** Brokers, moves and the volume. */
 
 import * as z from "zod";
-import type { HostAndPort } from "../../../../base/ip_address.ts";
-import { formatAddress } from "../../../../base/ip_address.ts";
+import { formatAddress, type HostAndPort } from "../../../../base/ip_address.ts";
 import { stateOfFolder } from "../../../../base/observability/health.ts";
 import { version } from "../../../../base/version.ts";
 import { nodeIdOf } from "../../../../cluster/membership/broker_record.ts";
 import { type BrokerRow, brokerRows, stateOfBroker } from "../../../../cluster/membership/cluster_report.ts";
 import { brokerIdOf } from "../../../../cluster/membership/worker_ids.ts";
 import type { ClusterClient } from "../../../../network/client/cluster_client.ts";
+import { index } from "../../../../operations/declaration.ts";
 import { planDrain, planDrainCancellation, planForgetting } from "../../../operations/changes/drain.ts";
 import { planRebalance } from "../../../operations/changes/rebalance.ts";
 import { listClients } from "../../../operations/clients.ts";
@@ -18,7 +18,7 @@ import { nullIfUnknown } from "../../../operations/status.ts";
 import type { Cluster, Volume } from "../../api.ts";
 import type { ConsoleUser } from "../console_user.ts";
 import { totalRates } from "../measurements.ts";
-import { byName, change, describeCluster, index, query } from "./operation.ts";
+import { byName, change, describeCluster, query } from "./operation.ts";
 
 const params = { by: z.enum(["count", "load"]).optional(), release: z.boolean() };
 

@@ -2,8 +2,9 @@
 
 import * as z from "zod";
 import { OFFSETS_TOPIC } from "../../../../cluster/topics/topic_name.ts";
-import { type ClusterClient } from "../../../../network/client/cluster_client.ts";
+import type { ClusterClient } from "../../../../network/client/cluster_client.ts";
 import { LATEST, offsetsAt } from "../../../../network/client/offsets.ts";
+import { index, list, text } from "../../../../operations/declaration.ts";
 import { partitionKey } from "../../../../partition_state.ts";
 import { BEYOND_THE_END } from "../../../../protocol/messages/describe_lag.ts";
 import { planGroupDeletion, planReset } from "../../../operations/changes/groups.ts";
@@ -12,8 +13,8 @@ import { type GroupReport, groupReport } from "../../../operations/group_report.
 import { listGroups } from "../../../operations/groups.ts";
 import { withAllPartitions } from "../../../operations/partitions.ts";
 import { brokerStatus, nullIfUnknown, nullIfUnreachable, probePartitions } from "../../../operations/status.ts";
-import { type TopicPartition } from "../../api.ts";
-import { byName, change, index, list, offset, query, text } from "./operation.ts";
+import type { TopicPartition } from "../../api.ts";
+import { byName, change, offset, query } from "./operation.ts";
 
 const target = z.discriminatedUnion("kind", [
   z.object({ kind: z.enum(["earliest", "latest"]) }),

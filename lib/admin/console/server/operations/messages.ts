@@ -5,6 +5,7 @@ import { systemClock, systemRandom } from "../../../../base/clock.ts";
 import { CommandFailure } from "../../../../base/command_errors.ts";
 import type { ClusterClient } from "../../../../network/client/cluster_client.ts";
 import { RecordWriter } from "../../../../network/client/record_writer.ts";
+import { index, list, text, topicPartition } from "../../../../operations/declaration.ts";
 import { readTopicFacts } from "../../../operations/changes/basis.ts";
 import { planErasure } from "../../../operations/changes/erase_records.ts";
 import { existingTopics, withAllPartitions } from "../../../operations/partitions.ts";
@@ -16,7 +17,7 @@ import { RecordDecoder } from "../../../schemas/record_decoder.ts";
 import type { ConsoleUser } from "../console_user.ts";
 import { searchLines, startsOf } from "../messages/erased_matches.ts";
 import { filterOf, readMessage, searchStep, type Source } from "../messages/search.ts";
-import { change, index, list, offset, query, text, topicPartition } from "./operation.ts";
+import { change, offset, query } from "./operation.ts";
 
 const ranges = list(z.object({ partition: index, start: offset, end: offset }))
   .refine((all) => new Set(all.map(({ partition }) => partition)).size === all.length).optional();

@@ -2,9 +2,10 @@
 
 import * as z from "zod";
 import type { ClusterClient } from "../../../../network/client/cluster_client.ts";
+import { list, text } from "../../../../operations/declaration.ts";
 import { describeClusterRequest, describeClusterResponse } from "../../../../protocol/messages/describe_cluster.ts";
 import { operationBits } from "../../../../security/authorization/acl.ts";
-import { type Plan } from "../../../operations/changes/plan.ts";
+import type { Plan } from "../../../operations/changes/plan.ts";
 import type { Changes, Input, Output, Queries, Right } from "../../api.ts";
 import type { ConsoleUser } from "../console_user.ts";
 
@@ -35,35 +36,13 @@ export function change<Shape extends z.ZodRawShape>(shape: Shape, plan: Run<Inpu
   return { input: z.object(shape), plan };
 }
 
-/** Fits a string of Kafka's protocol. */
-export const text = z.string().max(8000);
-export const index = z.int32().nonnegative();
 export const offset = z.int().nonnegative();
-export const topicPartition = { topic: text, partition: index };
-
-/**
- * An array schema that stops at the first invalid item. Zod's own reports every invalid item, and those errors can take
- * a thousand times the memory of the input.
- */
-export function list<T>(item: z.ZodType<T>) {
-  return z.unknown().array().transform((all, context) => {
-    const items: T[] = [];
-    for (const one of all) {
-      const { data, error } = item.safeParse(one);
-      if (error) {
-        const [{ message, path }] = error.issues;
-        context.addIssue({ code: "custom", message, path: [items.length, ...path] });
-        return z.NEVER;
-      }
-      items.push(data);
-    }
-    return items;
-  });
-}
 
 /** Names and their values; see {@link list}. */
 export const textsByName = z.record(z.string(), z.unknown()).transform((all): unknown[] => Object.entries(all))
-  .pipe(list(z.tuple([text, text]))).transform((pairs) => Object.fromEntries(pairs));
+  .pipe(list(z.tuple([text, text])) as z.ZodType<[string, string][], unknown[]>).transform((pairs) =>
+    Object.fromEntries(pairs)
+  );
 
 /** Decodes a set of authorized operations (KIP-430). */
 export function rightsOf(bits: number, { home }: ConsoleUser): Right[] {

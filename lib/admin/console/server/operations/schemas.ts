@@ -1,9 +1,10 @@
 /** The subjects of the cluster's own schema registry. */
 
+import { index, text } from "../../../../operations/declaration.ts";
 import { RegistryClient, restPath } from "../../../schemas/client.ts";
 import { differenceLines } from "../../../schemas/differences.ts";
 import type { SubjectSummary } from "../../api.ts";
-import { index, query, text } from "./operation.ts";
+import { query } from "./operation.ts";
 
 export const schemas = {
   subjects: query(

@@ -1,11 +1,12 @@
 /** Deleted topics and snapshots. */
 
 import * as z from "zod";
+import { list, text } from "../../../../operations/declaration.ts";
 import { planCopy, planUndeletion } from "../../../operations/changes/recovery.ts";
 import { planSnapshot, planSnapshotDeletion } from "../../../operations/changes/snapshots.ts";
 import { planTopicPurge } from "../../../operations/changes/topics.ts";
 import { listDeletedTopics, listSnapshots } from "../../../operations/snapshots.ts";
-import { change, list, query, text, textsByName } from "./operation.ts";
+import { change, query, textsByName } from "./operation.ts";
 
 const deletedTopic = { topic: text, topicId: z.guid() };
 
@@ -13,13 +14,13 @@ const deletedTopic = { topic: text, topicId: z.guid() };
 const acceptsLosses = true;
 
 export const snapshots = {
-  deletedTopics: query({}, async (_, client) => (await listDeletedTopics(client)).reverse()),
+  deletedTopics: query({}, async (_, client) => (await listDeletedTopics(client)).toReversed()),
   undeleteTopic: change(
     { ...deletedTopic, newName: text, replaces: z.boolean().optional(), settings: textsByName.optional() },
     (params, client) => planUndeletion(client, params),
   ),
   purgeTopic: change(deletedTopic, (params, client) => planTopicPurge(client, params)),
-  snapshots: query({}, async (_, client) => (await listSnapshots(client)).reverse()),
+  snapshots: query({}, async (_, client) => (await listSnapshots(client)).toReversed()),
   createSnapshot: change(
     { name: text.nullable(), topics: list(text).nullable() },
     (params, client) => planSnapshot(client, params),

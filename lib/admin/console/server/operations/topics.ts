@@ -3,8 +3,10 @@
 import * as z from "zod";
 import { brokerSetting } from "../../../../config/settings.ts";
 import { topicSetting } from "../../../../config/topic_settings.ts";
+import { requireSuccess } from "../../../../network/client/broker_refusal.ts";
 import type { ClusterClient } from "../../../../network/client/cluster_client.ts";
 import { EARLIEST, LATEST, offsetsAt } from "../../../../network/client/offsets.ts";
+import { index, list, text } from "../../../../operations/declaration.ts";
 import { partitionKey } from "../../../../partition_state.ts";
 import { describeConfigsRequest, describeConfigsResponse } from "../../../../protocol/messages/describe_configs.ts";
 import { metadataRequest, metadataResponse } from "../../../../protocol/messages/metadata.ts";
@@ -13,13 +15,12 @@ import { planRecordDeletion } from "../../../operations/changes/records.ts";
 import { planSettings } from "../../../operations/changes/settings.ts";
 import { planTopicAlteration, planTopicCreation, planTopicDeletion } from "../../../operations/changes/topics.ts";
 import { describeConfigs, ResourceType } from "../../../operations/configs.ts";
-import { requireSuccess } from "../../../operations/jobs.ts";
 import { withAllPartitions } from "../../../operations/partitions.ts";
 import { nullIfUnknown } from "../../../operations/status.ts";
 import type { Retention, Topic } from "../../api.ts";
 import type { ConsoleUser } from "../console_user.ts";
 import { totalRates } from "../measurements.ts";
-import { byName, change, index, list, query, rightsOf, text, textsByName } from "./operation.ts";
+import { byName, change, query, rightsOf, textsByName } from "./operation.ts";
 
 const owner = { kind: z.enum(["topic", "broker"]), name: text };
 

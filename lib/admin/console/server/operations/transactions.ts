@@ -1,13 +1,14 @@
 /** Open and hanging transactions. */
 
 import { ClusterClient } from "../../../../network/client/cluster_client.ts";
+import { text, topicPartition } from "../../../../operations/declaration.ts";
 import { planAbort, planHangingAbort } from "../../../operations/changes/transactions.ts";
 import { findHangingTransactions } from "../../../operations/hanging_transactions.ts";
 import { partitionsOf } from "../../../operations/partitions.ts";
 import { nullIfUnreachable } from "../../../operations/status.ts";
 import { describeTransaction, listTransactions } from "../../../operations/transactions.ts";
 import type { Transaction } from "../../api.ts";
-import { change, offset, query, text, topicPartition } from "./operation.ts";
+import { change, offset, query } from "./operation.ts";
 
 async function transactionsOf(client: ClusterClient, nodeId: number): Promise<Transaction[]> {
   const isOpen = ({ state }: { state: string }) => /^(Ongoing|Prepare)/.test(state);

@@ -1,6 +1,6 @@
 /** What topics can come back from: snapshots, and their own deletion. */
 
-import type { DeletedTopic, Snapshot } from "../../api.ts";
+import type { DeletedTopic, Snapshot } from "../../recovery_api.ts";
 import { onCluster, useAccount } from "../navigation.ts";
 import { Action } from "../parts/action.tsx";
 import { Check, Choice, Field, OtherSettings, settingsOf } from "../parts/forms.tsx";

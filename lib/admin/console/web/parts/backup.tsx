@@ -1,6 +1,6 @@
 /** The copy of the volume in an object store. */
 
-import type { BackupStatus } from "../../api.ts";
+import type { BackupStatus } from "../../recovery_api.ts";
 import { onCluster } from "../navigation.ts";
 import { useQuery } from "../server.ts";
 import { bytes, dateTime, duration } from "../words.ts";
