@@ -25,7 +25,8 @@ export const administration = {
   DrainBroker: declare({
     input: {
       nodeId: index,
-      action: z.enum(["start", "cancel", "status"]),
+      /** `try` is like `status`, but refuses what `start` would. */
+      action: z.enum(["start", "cancel", "status", "try"]),
       partitionTimeoutMs: number.nonnegative().optional(),
     },
     /** The partitions and coordinator shards that the broker leads. Both move in the same way. */
@@ -39,7 +40,7 @@ export const administration = {
       moving: z.array(string),
     }),
     needs: () => [onCluster("Alter")],
-    changes: ({ action }) => action !== "status",
+    changes: ({ action }) => action === "start" || action === "cancel",
   }),
 
   Rebalance: declare({
@@ -62,9 +63,14 @@ export const administration = {
 
   /** Says who could undo a change of ACLs or users. */
   TryAccessChange: declare({
-    input: { added: acls, removed: acls, deletedUser: text.nullable().default(null) },
-    /** If the caller could not, `otherAdministrator` is a user with a password who could, from the caller's address. */
-    output: z.object({ callerMayUndo: boolean, otherAdministrator: string.nullable() }),
+    input: { added: acls, removed: acls, deletedUser: text.optional(), createdUser: text.optional() },
+    output: z.object({
+      callerMayUndo: boolean,
+      /** If the caller could not: a user with a password who could, from the caller's address. */
+      otherAdministrator: string.nullable(),
+      /** Whether `super.users` has the created user. */
+      isSuperUser: boolean,
+    }),
     needs: () => [{ ...onCluster("Alter"), isStrict: true }],
   }),
 

@@ -7,9 +7,9 @@ export type Snapshot = Output<"ListSnapshots">[number];
 export type BackupStatus = Output<"DescribeBackup">;
 
 export interface RecoveryQueries {
-  backup(input: object): BackupStatus;
-  deletedTopics(input: object): DeletedTopic[];
-  snapshots(input: object): Snapshot[];
+  backup(input: Record<string, never>): BackupStatus;
+  deletedTopics(input: Record<string, never>): DeletedTopic[];
+  snapshots(input: Record<string, never>): Snapshot[];
 }
 
 export interface RecoveryChanges {

@@ -9,11 +9,7 @@ import type { ClusterClient } from "../../network/client/cluster_client.ts";
 import { UnsupportedApi } from "../../network/client/connection.ts";
 import type { Condition, Declaration, Progress } from "../../operations/declaration.ts";
 import type { Input, OperationName, Output } from "../../operations/table.ts";
-import { operationRequest, operationResponse } from "../../protocol/messages/operation.ts";
-import { message } from "../../protocol/schema.ts";
-
-/** DescribeHealth, which every kaas from before the table lists, and Kafka does not. */
-const EARLIER_API = message({ name: "", apiKey: 902, type: "request", versions: "0", flexible: "0+" }, {});
+import { earlierHealthRequest, operationRequest, operationResponse } from "../../protocol/messages/operation.ts";
 
 export interface CallOptions {
   /** What the operation is about, for error messages. */
@@ -35,7 +31,9 @@ export class OtherRelease extends CommandFailure {
 export async function isKaas(client: ClusterClient, nodeId?: number): Promise<boolean> {
   nodeId ??= (await client.nodeIds())[0];
   if (await client.serves(nodeId, operationRequest)) return true;
-  if (await client.serves(nodeId, EARLIER_API)) throw new OtherRelease(`broker ${nodeId}`, "an earlier release");
+  if (await client.serves(nodeId, earlierHealthRequest)) {
+    throw new OtherRelease(`broker ${nodeId}`, "an earlier release");
+  }
   return false;
 }
 

@@ -4,7 +4,7 @@ import { ErrorCode } from "../../base/errors.ts";
 import type { Int64 } from "../../base/int64.ts";
 import type { TopicPartition } from "../../base/topic_partition.ts";
 import { BrokerRefusal } from "../../network/client/broker_refusal.ts";
-import type { ClusterClient } from "../../network/client/cluster_client.ts";
+import type { ClusterClient, TopicMetadata } from "../../network/client/cluster_client.ts";
 import { partitionKey } from "../../partition_state.ts";
 import {
   consumerGroupDescribeRequest,
@@ -236,12 +236,19 @@ async function fetchOffsets(client: ClusterClient, groupId: string, { topics, re
   );
 }
 
-/** Commits offsets of a consumer group without members. Resolves when they are durable. @throws {OffsetsRefused} */
+/**
+ * Commits offsets of a consumer group without members. Resolves when they are durable.
+ * @param known the topics that the offsets belong to. A later topic of the same name then refuses them
+ * @throws {OffsetsRefused}
+ */
 export async function commitOffsets(
   client: ClusterClient,
   groupId: string,
   offsets: readonly (TopicPartition & { readonly offset: number; readonly metadata?: string })[],
+  known: readonly TopicMetadata[] = [],
 ): Promise<void> {
+  const ids = new Map(known.map(({ name, topicId }) => [name, topicId]));
+  const names = new Map(known.map(({ name, topicId }) => [topicId, name]));
   const reply = await client.coordinator(
     groupId,
     offsetCommitRequest,
@@ -251,7 +258,7 @@ export async function commitOffsets(
       memberId: "",
       topics: [...Map.groupBy(offsets, ({ topic }) => topic)].map(([name, partitions]) => ({
         name,
-        topicId: "00000000-0000-0000-0000-000000000000",
+        topicId: ids.get(name) ?? ZERO_UUID,
         partitions: partitions.map(({ partition, offset, metadata = "" }) => ({
           partitionIndex: partition,
           committedOffset: offset,
@@ -261,7 +268,7 @@ export async function commitOffsets(
     },
     ({ topics }) => topics[0]?.partitions[0]?.errorCode ?? ErrorCode.NONE,
   );
-  requireAccepted(groupId, reply.topics);
+  requireAccepted(groupId, reply.topics.map((one) => ({ ...one, name: one.name || names.get(one.topicId)! })));
 }
 
 type RefusedOffset = TopicPartition & { readonly errorCode: number };

@@ -27,12 +27,15 @@ import {
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { clusterFolderOf } from "../../volume/layout.ts";
 import type { StateOptions } from "../../volume/state/state_file.ts";
+import { call, isKaas } from "./call.ts";
 
 /** The users of a cluster, through its brokers or on its volume. */
 export interface Users {
   readonly mechanisms: ReadonlyMap<string, readonly ScramMechanism[]>;
   /** Also knows the users of the setting `sasl.users`, if it can ask a broker. */
   has(name: string): Promise<boolean>;
+  /** False unless a broker of kaas can be asked. */
+  isSuperUser(name: string): Promise<boolean>;
   /** Sets a credential durably, or removes it. */
   alter(name: string, mechanism: ScramMechanism, password: SaltedPassword | null): Promise<void>;
 }
@@ -79,6 +82,9 @@ export async function servedUsers(client: ClusterClient): Promise<Users> {
       );
       return reply.results[0]?.errorCode === ErrorCode.NONE;
     },
+    isSuperUser: async (createdUser) =>
+      await isKaas(client) &&
+      (await call(client, "TryAccessChange", { createdUser }, { subject: "users" })).isSuperUser,
     async alter(name, mechanism, password) {
       const item = { name, mechanism: scramMechanisms[mechanism].code };
       const { results: [result] } = await client.any(
@@ -105,6 +111,7 @@ export async function storedUsers(state: StateOptions): Promise<Users> {
       store.names().map((name) => [name, scramMechanismNames.filter((one) => store.credential(name, one))]),
     ),
     has: (name) => Promise.resolve(store.names().includes(name)),
+    isSuperUser: () => Promise.resolve(false),
     async alter(name, mechanism, password) {
       await makeDurableFolder(state.disk, clusterFolderOf(state.dataFolder));
       const refusal = await store.alter(

@@ -1,7 +1,12 @@
 /** The table of all served APIs. Dispatch, ApiVersions and the API table in docs/reference/compatibility.md derive from it. */
 
 import type { Handler } from "../../network/server/handler.ts";
-import { operationRequest, operationResponse } from "../../protocol/messages/operation.ts";
+import {
+  earlierHealthRequest,
+  earlierHealthResponse,
+  operationRequest,
+  operationResponse,
+} from "../../protocol/messages/operation.ts";
 import type { InputOf, ValueOf } from "../../protocol/schema.ts";
 import { createAclsHandler } from "./acls/create_acls.ts";
 import { deleteAclsHandler } from "./acls/delete_acls.ts";
@@ -76,7 +81,7 @@ import {
   perItem,
   transactionWriter,
 } from "./shared/guard.ts";
-import { isKaasTool } from "./shared/own_apis.ts";
+import { EARLIER_TOOL, isKaasTool } from "./shared/own_apis.ts";
 import { routing } from "./shared/routing.ts";
 import type { Broker } from "./shared/served_broker.ts";
 import { verified } from "./shared/verified.ts";
@@ -179,6 +184,12 @@ export function handlersOf(broker: Broker): GuardedHandler[] {
     guard(getTelemetrySubscriptionsHandler(broker), anyone),
     guard(pushTelemetryHandler(broker), anyone),
     guard(operationHandler(broker), anyone),
+    guard({
+      request: earlierHealthRequest,
+      response: earlierHealthResponse,
+      isListedFor: isKaasTool,
+      handle: () => ({ errorCode: EARLIER_TOOL.errorCode, errorMessage: EARLIER_TOOL.message }),
+    }, anyone),
     guard(describeLagHandler(broker), brokersOnly),
     guard(forwardRegistryCallHandler(broker), brokersOnly),
     guard(shareStateHandler(broker), brokersOnly),

@@ -55,7 +55,7 @@ export class StoredPlacement implements Placement {
     const wasOrdered = (await readDrainRequests(disk, folder)).has(nodeId);
     const assignment = await this.known.assignment();
     const isKnown = wasOrdered || assignment?.brokers.some(({ id }) => brokerIdByName(id) === nodeId);
-    if (action === "start") checkDrainable(await this.brokers(), nodeId);
+    if (action === "start" || action === "try") checkDrainable(await this.brokers(), nodeId);
     else if (!isKnown) checkRegistered(await this.brokers(), nodeId);
     if (action === "start") await requestDrain(disk, folder, nodeId, { partitionTimeoutMs });
     if (action === "cancel") await cancelDrain(disk, folder, nodeId);

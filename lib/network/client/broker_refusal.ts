@@ -49,6 +49,7 @@ const deniedResources: Readonly<Record<number, string>> = {
 
 const sentences: Readonly<Record<number, string>> = {
   [ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]: "there is no such topic or partition",
+  [ErrorCode.UNKNOWN_TOPIC_ID]: "the topic has been deleted, or replaced by another with this name",
   [ErrorCode.GROUP_ID_NOT_FOUND]: "there is no such group",
   [ErrorCode.TRANSACTIONAL_ID_NOT_FOUND]: "there is no such transactional id",
   [ErrorCode.NON_EMPTY_GROUP]: "the group has members; stop them first",

@@ -2,13 +2,13 @@
  * The Kafka client of commands and the console: tracks the brokers of a cluster and routes each request to the right one.
  *
  * Retriable failures (an unreachable broker, a moving leader or coordinator) are retried until the timeout. Other
- * failures throw an error that carries the error code.
+ * failures throw an error that carries the error code. `repetition.ts` says which requests are not repeated blindly.
  */
 
 import { retry } from "../../base/async/retry.ts";
 import { systemClock } from "../../base/clock.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
-import { ErrorCode, isRetriable } from "../../base/errors.ts";
+import { ErrorCode, isRetriable, KafkaError } from "../../base/errors.ts";
 import { formatAddress, type HostAndPort } from "../../base/ip_address.ts";
 import { findCoordinatorRequest, findCoordinatorResponse } from "../../protocol/messages/find_coordinator.ts";
 import { metadataRequest, metadataResponse } from "../../protocol/messages/metadata.ts";
@@ -16,6 +16,7 @@ import { type Message, type ValueOf, ZERO_UUID } from "../../protocol/schema.ts"
 import { BrokerRefusal } from "./broker_refusal.ts";
 import { type Connect, Connection, ConnectionFailure, UnsupportedApi } from "./connection.ts";
 import { CLIENT_BACKOFF, Leaders } from "./leaders.ts";
+import { topicsAtStake } from "./repetition.ts";
 import { connectTcp } from "./transport.ts";
 
 export type Metadata = ValueOf<typeof metadataResponse>;
@@ -41,7 +42,11 @@ export class ClusterClient {
   connectionFailures = 0;
   /** Set while a change runs that has told its user of no loss. */
   hasPromisedNoLoss = false;
+  /** Whether a partition whose files cannot be read is retried. It rarely returns before a person has acted. */
+  waitsForStorage = true;
   readonly #connections = new Map<string, Connection>();
+  /** The ID that each topic had when it was last asked for by name. */
+  readonly #topicIds = new Map<string, string>();
   #metadata: Metadata | null = null;
   /** The brokers last heard of, for when the bootstrap brokers are gone. */
   #known: readonly HostAndPort[] = [];
@@ -75,6 +80,7 @@ export class ClusterClient {
       allowAutoTopicCreation: false,
       includeTopicAuthorizedOperations: false,
     });
+    for (const { name, topicId } of topics === null ? [] : metadata.topics) this.#topicIds.set(name!, topicId);
     this.#known = metadata.brokers;
     return this.#metadata = metadata;
   }
@@ -92,10 +98,7 @@ export class ClusterClient {
 
   /** Sends a request to any broker. */
   any<Input, Value>(request: Message<unknown, Input>, response: Message<Value, unknown>, value: Input): Promise<Value> {
-    return this.#retrying(async () => {
-      const connection = await this.#anyConnection();
-      return await connection.call(request, response, value, this.options);
-    });
+    return this.#retrying(async () => this.#call(await this.#anyConnection(), request, response, value));
   }
 
   /** Sends a request to the {@link liveController}. */
@@ -104,9 +107,7 @@ export class ClusterClient {
     response: Message<Value, unknown>,
     value: Input,
   ): Promise<Value> {
-    return this.#retrying(async () =>
-      (await this.#controller()).connection.call(request, response, value, this.options)
-    );
+    return this.#retrying(async () => this.#call((await this.#controller()).connection, request, response, value));
   }
 
   /** Returns the node id of the controller, once that can be reached. Waits for a failover while another broker answers. */
@@ -128,10 +129,7 @@ export class ClusterClient {
     response: Message<Value, unknown>,
     value: Input,
   ): Promise<Value> {
-    return this.#retrying(async () => {
-      const connection = await this.#connectionTo(nodeId);
-      return await connection.call(request, response, value, this.options);
-    });
+    return this.#retrying(async () => this.#call(await this.#connectionTo(nodeId), request, response, value));
   }
 
   /**
@@ -156,12 +154,35 @@ export class ClusterClient {
       if (errorCode !== ErrorCode.NONE) {
         throw new BrokerRefusal(`coordinator of ${of} ${key}`, errorCode, errorMessage, "Describe");
       }
-      const connection = await this.#connect({ host, port });
-      const reply = await connection.call(request, response, value, this.options);
+      const reply = await this.#call(await this.#connect({ host, port }), request, response, value);
       const code = codeOf(reply);
       if (isMoving(code)) throw new BrokerRefusal(`${of} ${key}`, code);
       return reply;
     });
+  }
+
+  /** @throws {ConnectionFailure} only if the request may be repeated */
+  async #call<Input, Value>(
+    connection: Connection,
+    request: Message<unknown, Input>,
+    response: Message<Value, unknown>,
+    value: Input,
+  ): Promise<Value> {
+    try {
+      return await connection.call(request, response, value, this.options);
+    } catch (error) {
+      if (!(error instanceof ConnectionFailure) || error instanceof UnsupportedApi) throw error;
+      const names = topicsAtStake(request, connection.versionOf(request)!, value);
+      if (names !== null && await this.#areUnchanged(names).catch(() => false)) throw error;
+      this.connectionFailures++;
+      throw new KafkaError(ErrorCode.NETWORK_EXCEPTION, error.message);
+    }
+  }
+
+  async #areUnchanged(names: readonly string[]): Promise<boolean> {
+    const before = new Map(names.map((name) => [name, this.#topicIds.get(name)]));
+    const topics = names.length === 0 ? [] : (await this.metadata(names)).topics;
+    return topics.every(({ name, topicId }) => topicId !== ZERO_UUID && topicId === before.get(name!));
   }
 
   async #anyConnection(): Promise<Connection> {
@@ -225,5 +246,5 @@ export class ClusterClient {
 
 /** Returns whether an error code may go away once a leader or coordinator has moved. */
 export function isMoving(code: number): boolean {
-  return isRetriable(code) && code !== ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
+  return isRetriable(code) && code !== ErrorCode.UNKNOWN_TOPIC_OR_PARTITION && code !== ErrorCode.UNKNOWN_TOPIC_ID;
 }

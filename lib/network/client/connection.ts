@@ -13,7 +13,7 @@ import { requestHeaderVersion, responseHeaderVersion, writeRequestHeader } from 
 import { apiVersionsRequest, apiVersionsResponse } from "../../protocol/messages/api_versions.ts";
 import { offsetCommitRequest } from "../../protocol/messages/offset_commit.ts";
 import { offsetFetchRequest } from "../../protocol/messages/offset_fetch.ts";
-import type { AnyMessage, Message } from "../../protocol/schema.ts";
+import { type AnyMessage, type Message, ZERO_UUID } from "../../protocol/schema.ts";
 import { Writer } from "../../protocol/writer.ts";
 import type { Socket } from "../server/connection.ts";
 
@@ -49,7 +49,7 @@ export interface ConnectionOptions {
   readonly negotiatesVersions: boolean;
 }
 
-/** Highest versions that identify topics by name. Later versions use topic ids. */
+/** Highest versions that identify topics by name. Later versions need the IDs, which not every request has. */
 const byName: Readonly<Record<number, number>> = { [offsetCommitRequest.apiKey]: 9, [offsetFetchRequest.apiKey]: 9 };
 /** The fraction of its lifetime after which a session is renewed (KIP-368). */
 const RENEWAL_FRACTION = 0.8;
@@ -102,10 +102,14 @@ export class Connection {
   }
 
   /** Returns the highest version that both sides support, or null. The connection must be {@link ready}. */
-  versionOf(request: AnyMessage): number | null {
+  versionOf(request: AnyMessage, isById: boolean = false): number | null {
     const served = this.#versions === null ? request : this.#versions.get(request.apiKey);
     if (served === undefined) return null;
-    const version = Math.min(served.maxVersion, byName[request.apiKey] ?? request.maxVersion);
+    const version = Math.min(
+      served.maxVersion,
+      request.maxVersion,
+      isById ? Infinity : byName[request.apiKey] ?? Infinity,
+    );
     return version >= Math.max(served.minVersion, request.minVersion) ? version : null;
   }
 
@@ -119,7 +123,7 @@ export class Connection {
     const sending = this.#sending.run(async () => {
       await this.#opened.promise;
       if (this.options.clock.monotonicMs() >= this.#renewalMs) await this.#logIn();
-      return await this.#send(request, value, version);
+      return await this.#send(request, value, version ?? this.versionOf(request, hasTopicIds(value)));
     });
     return this.#within(timeoutMs, sending.then((sent) => this.#responseTo(sent, response)));
   }
@@ -256,6 +260,11 @@ export class Connection {
 interface Sent {
   readonly version: number;
   readonly frame: Promise<Uint8Array>;
+}
+
+function hasTopicIds(request: unknown): boolean {
+  const { topics } = request as { readonly topics?: readonly { readonly topicId?: string }[] | null };
+  return topics?.every(({ topicId = ZERO_UUID }) => topicId !== ZERO_UUID) ?? false;
 }
 
 function reason(error: unknown): string {

@@ -13,6 +13,8 @@ import { BrokerRefusal, type Permission } from "./broker_refusal.ts";
 export interface Brokers {
   /** How long a failing request is retried. */
   readonly timeoutMs: number;
+  /** If false, a partition whose files cannot be read fails at once. */
+  readonly waitsForStorage?: boolean;
   metadata(topics: readonly string[]): Promise<ValueOf<typeof metadataResponse>>;
   /** Sends a request to one broker. Calls may overlap. */
   node<Input, Value>(
@@ -92,6 +94,7 @@ export class Leaders {
     if (keys.some(({ topic, partition }) => !this.#topics.get(topic)?.leaders.has(partition))) {
       await this.#refresh(names);
     }
+    const isTransient = (error: unknown) => mayPass(error, this.brokers);
     let left = keys;
     const askLeft = async () => {
       if (left !== keys) await this.#refreshIfReachable(names);
@@ -158,6 +161,7 @@ export class Leaders {
 }
 
 /** Whether a retry may help. Any other KafkaError than a refusal says that the topic or partition does not exist. */
-function isTransient(error: unknown): boolean {
-  return error instanceof BrokerRefusal ? isRetriable(error.code) : !(error instanceof KafkaError);
+function mayPass(error: unknown, { waitsForStorage = true }: Brokers): boolean {
+  if (!(error instanceof BrokerRefusal)) return !(error instanceof KafkaError);
+  return error.code === ErrorCode.KAFKA_STORAGE_ERROR ? waitsForStorage : isRetriable(error.code);
 }

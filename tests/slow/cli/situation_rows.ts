@@ -27,7 +27,7 @@ async function deletedTopic(site, topic) {
 
 /**
  * `input` also prepares what only this change needs. `meets` has the situations that always stop the change. `leaves`
- * returns what differs for clients once it has run as previewed.
+ * returns what differs for clients once it has run as previewed. `foresees` is the refusal of its preview on one broker.
  */
 export const ROWS = {
   createTopic: { input: (t) => creation(`${t}-new`)[1], meets: ["created"] },
@@ -111,7 +111,7 @@ export const ROWS = {
     input: (t, site) => site.call("createAcls", { acls: [aclFor(t)] }).then(() => aclFor(t)),
     meets: ["aclRemoved"],
   },
-  drain: { input: () => ({ nodeId: 0 }), meets: [] },
+  drain: { input: () => ({ nodeId: 0 }), meets: [], foresees: /no other live broker can take over/ },
   cancelDrain: { input: () => ({ nodeId: 0 }), meets: [] },
   forgetBroker: { input: () => ({ nodeId: 7 }), meets: [] },
   rebalance: { input: () => ({ by: "count", release: false }), meets: ["rebalanced"] },
@@ -133,7 +133,13 @@ export async function prepared(site) {
 export async function previewed(site, operation, name) {
   const { status, body } = await site.call(`${operation}/preview`, await ROWS[operation].input(name, site));
   assert.equal(status, 200, body.error);
-  return { ...body.params, state: body.state };
+  return { id: body.id, body: { ...body.params, state: body.state } };
+}
+
+/** Sends a confirmation as a page does, until it has an outcome. */
+export async function send(site, operation, { id, body }) {
+  return (await site.call(operation, body, { "kaas-confirmation": id })).body ??
+    await send(site, operation, { id, body });
 }
 
 export async function seenByClients(site, name) {
@@ -167,7 +173,7 @@ export function assertFate(operation, fate, error, before, after) {
 /** Confirms a change, and checks its fate. Returns what clients saw before. */
 export async function confirms(site, { operation, name, confirmation }, fate) {
   const before = await seenByClients(site, name);
-  const { error } = (await site.call(operation, confirmation)).body;
+  const { error } = await send(site, operation, confirmation);
   assertFate(operation, fate, error, before, await seenByClients(site, name));
   return before;
 }

@@ -7,7 +7,7 @@ import { until } from "../../support/processes/broker_process.ts";
 import { run } from "../../support/processes/command_line.ts";
 import { freePort } from "../../support/processes/ports.ts";
 import { temporaryFile, temporaryFolder } from "../../support/volumes/temporary_folder.ts";
-import { assertFate, confirms, prepared, previewed, ROWS, RUNS, seenByClients } from "./situation_rows.ts";
+import { assertFate, confirms, prepared, previewed, ROWS, RUNS, seenByClients, send } from "./situation_rows.ts";
 import { meanwhileSync } from "./somebody_else.ts";
 
 const settingsWith = (store) => ({
@@ -72,15 +72,14 @@ Deno.test("A confirmation outlasts a move, and changes nothing that needs an off
   segments.forEach((path, at) => renameSync(path, `${shelf.path}/${at}`));
   await site.admin("drain 1 --cancel");
   await site.admin("drain 0");
-  // All at once, since most of them wait for the partition until their timeout.
-  const outcomes = await Promise.all(offline.map(({ operation, confirmation }) => site.call(operation, confirmation)));
+  const outcomes = await Array.fromAsync(offline, ({ operation, confirmation }) => send(site, operation, confirmation));
   segments.forEach((path, at) => renameSync(`${shelf.path}/${at}`, path));
   // A leader waits longer after each failure to open a partition.
   await site.admin("drain 0 --cancel");
   await site.admin("drain 1");
   for (const [at, { operation, name }] of offline.entries()) {
     await t.step(`${operation}, with a partition offline`, async () => {
-      assertFate(operation, OFFLINE[operation], outcomes[at].body.error, before, await seenByClients(site, name));
+      assertFate(operation, OFFLINE[operation], outcomes[at].error, before, await seenByClients(site, name));
     });
   }
 });

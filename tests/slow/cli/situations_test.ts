@@ -8,6 +8,7 @@ import { connect, createServer } from "node:net";
 import { operations } from "../../../lib/admin/console/server/thread.ts";
 import { orders, startServed } from "../../clients/console/served.ts";
 import { startCommand } from "../../support/clients/record_commands.ts";
+import { until } from "../../support/processes/broker_process.ts";
 import { run } from "../../support/processes/command_line.ts";
 import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 import {
@@ -16,6 +17,7 @@ import {
   assertFate,
   confirms,
   creation,
+  password,
   prepared,
   previewed,
   quota,
@@ -23,6 +25,7 @@ import {
   ROWS,
   RUNS,
   seenByClients,
+  send,
   shift,
   write,
 } from "./situation_rows.ts";
@@ -105,13 +108,13 @@ async function losingRelay(url) {
     });
   });
   await new Promise((resolve) => server.listen(0, "127.0.0.1", resolve));
-  const post = (name, body) =>
+  const call = (name, body, headers) =>
     fetch(`http://127.0.0.1:${server.address().port}/api/${name}`, {
       method: "POST",
-      headers: { "content-type": "application/json", "connection": "close" },
+      headers: { "content-type": "application/json", "connection": "close", ...headers },
       body: JSON.stringify(body),
-    }).then((response) => response.json());
-  return { post, [Symbol.dispose]: () => server.close() };
+    }).then(async (response) => ({ body: await response.json() }));
+  return { call, [Symbol.dispose]: () => server.close() };
 }
 
 Deno.test("Each change of the console has a row, and each situation meets one", () => {
@@ -128,10 +131,16 @@ Deno.test("What a person has confirmed is what runs, and it runs once", async (t
       "backup.url": store.url,
       "backup.interval.ms": "0",
       "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-      "super.users": "User:ANONYMOUS",
+      "super.users": "User:ANONYMOUS;User:root",
     },
   });
-  for (const [operation, { command, meets }] of Object.entries(ROWS)) {
+  for (const [operation, { command, meets, input, foresees }] of Object.entries(ROWS)) {
+    if (foresees) {
+      await t.step(`${operation} is refused in its preview`, async () => {
+        assert.match((await site.call(`${operation}/preview`, input())).body.error, foresees);
+      });
+      continue;
+    }
     for (const situation of meets) {
       await t.step(`${operation}, ${situation} meanwhile`, async () => {
         const name = await prepared(site);
@@ -148,7 +157,7 @@ Deno.test("What a person has confirmed is what runs, and it runs once", async (t
           if (situation !== "deleted") assert.notDeepEqual((before = await seenByClients(site, name)).records, [""]);
         }
         before ??= await seenByClients(site, name);
-        assert.match((await site.call(operation, confirmation)).body.error, says);
+        assert.match((await send(site, operation, confirmation)).error, says);
         assert.deepEqual(await seenByClients(site, name), before);
       });
     }
@@ -157,11 +166,12 @@ Deno.test("What a person has confirmed is what runs, and it runs once", async (t
       const name = await prepared(site);
       const confirmation = await previewed(site, operation, name);
       using relay = await losingRelay(site.url);
-      await assert.rejects(relay.post(operation, confirmation));
+      await assert.rejects(send(relay, operation, confirmation));
+      const outcome = await send(relay, operation, confirmation);
       const after = await seenByClients(site, name);
-      const outcome = await relay.post(operation, confirmation);
-      // With one broker, and no hanging transaction, these have nothing to do.
-      const fails = ["drain", "forgetBroker", "abortHanging"].includes(operation);
+      assert.deepEqual(await send(relay, operation, confirmation), outcome);
+      // With no former broker, and no hanging transaction, these have nothing to do.
+      const fails = ["forgetBroker", "abortHanging"].includes(operation);
       assert.equal(outcome.error !== undefined, fails, outcome.error);
       // Retention works in the background.
       if (operation !== "alterSetting") assert.deepEqual(await seenByClients(site, name), after);
@@ -188,14 +198,23 @@ Deno.test("What a person has confirmed is what runs, and it runs once", async (t
     }
   }
 
-  await t.step("a console that does not know a confirmation does not say that nothing was changed", async () => {
-    const confirmation = await previewed(site, "resetOffsets", await prepared(site));
-    await site.call("resetOffsets", confirmation);
-    const { body } = await site.call("resetOffsets", {
-      ...confirmation,
-      state: { ...confirmation.state, id: "other" },
-    });
-    assert.match(body.error, /may have been made.*was 2, and is 1 now/);
+  await t.step("a preview has the refusals and the warnings that can be foreseen", async () => {
+    const name = await prepared(site);
+    const preview = async (operation, input) => (await site.call(`${operation}/preview`, input)).body;
+    assert.match((await preview(...creation(name))).error, /already exists/);
+    assert.match((await preview("createSnapshot", { name, topics: null })).error, /already exists/);
+    assert.match((await preview("createSnapshot", { name: null, topics: ["typo"] })).error, /no topic typo/);
+    assert.match((await preview("forgetBroker", { nodeId: 0 })).error, /broker 0 is running/);
+    assert.match((await preview("deleteGroup", { group: "typo" })).error, /no such group/);
+    const member = startCommand(site.bootstrap, `consume ${name} --group ${name} --follow`);
+    await until(async () => /with 1 member/.test((await preview("deleteGroup", { group: name })).error), "the member");
+    member.interrupt();
+    await member.ended;
+    const effects = async (...change) => (await preview(...change)).effects.join("\n");
+    assert.match(await effects("createAcls", { acls: [aclFor("typo")] }), /No topic .* is named typo/);
+    assert.doesNotMatch(await effects("createAcls", { acls: [aclFor(name)] }), /No topic/);
+    assert.match(await effects("setPassword", password("root", true)), /root is in super.users/);
+    assert.equal(await effects("setPassword", password("other", true)), "");
   });
 
   await t.step("Erase matches says what it covers, and keeps to that behind an open transaction", async () => {

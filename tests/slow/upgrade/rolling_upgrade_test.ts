@@ -8,12 +8,14 @@ import { Cluster, longSessions } from "../../support/brokers/cluster_load.ts";
 import { KeyedLoad } from "../../support/brokers/keyed_load.ts";
 import { WireBroker, WireClient } from "../../support/brokers/wire_broker.ts";
 import { RawClient } from "../../support/clients/raw_client.ts";
-import { admin, adminText } from "../../support/processes/admin.ts";
+import { admin, adminText, tryAdmin } from "../../support/processes/admin.ts";
 import { type BrokerProcess, startBroker, until } from "../../support/processes/broker_process.ts";
 import { succeeds } from "../../support/processes/programs.ts";
 import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 const PREVIOUS_RELEASE = "fb07f441";
+/** The last release with an API for each of the tools' operations. */
+const BEFORE_THE_TABLE = "834f96e8";
 const OLDER_RELEASES = [
   ["0.2.0", "7fda2066"],
   ["0.7.0", "3ea371cd"],
@@ -129,7 +131,7 @@ Deno.test(
     cleanup.defer(() => old.stop());
     const client = new WireClient(cleanup.use(await RawClient.connect(old.port)));
     for (const topic of ["t", "reloaded", "w", "original"]) await load(client, topic);
-    const { id } = await admin("backup run", old);
+    const { id } = JSON.parse(formerly(`backup run --json -b ${old.bootstrap}`).stdout);
     for (
       const line of [
         "snapshots create s",
@@ -167,5 +169,45 @@ Deno.test(
     assert.match(formerly(`broker --data ${dataFolder} --listen 127.0.0.1:0`).stderr, /unknown data format/);
     const restore = formerly(`restore ${url}/store --backup ${id} --drill --data ${folder}/drill`);
     assert.match(restore.stderr, /does not know formatVersion 2/);
+  },
+);
+
+Deno.test(
+  "A command of another release says so, and changes nothing",
+  { ignore: lacks(BEFORE_THE_TABLE) },
+  async () => {
+    await using cleanup = new AsyncDisposableStack();
+    const folder = cleanup.use(temporaryFolder()).path;
+    const [deno, ...kaas] = unpack(BEFORE_THE_TABLE, folder);
+    const start = async (nodeId: number, command?: string[]) =>
+      cleanup.adopt(
+        await startBroker({ dataFolder: `${folder}/data`, settings: { "node.id": `${nodeId}` }, command }),
+        (one) => one.stop(),
+      );
+    const old = await start(0, [deno, ...kaas, "broker"]);
+    await admin("topics create t", old);
+    for (const line of [
+      "snapshots list",
+      "snapshots create",
+      "topics delete t --purge --yes",
+      "erase t:0 --offset 0 --yes",
+    ]) {
+      const { code, err } = await tryAdmin(line, old);
+      assert.deepEqual([code, /broker 0 runs an earlier release.*use the kaas command of/.test(err)], [1, true], err);
+    }
+
+    const upgraded = await start(1);
+    await until(async () => /^ +1 +up/m.test((await tryAdmin("health", upgraded)).out), "both brokers");
+    const { verdict, reasons } = JSON.parse((await tryAdmin("health --json", upgraded)).out);
+    assert.deepEqual([verdict, reasons.map(({ check, nodeId }) => [check, nodeId])], ["degraded", [["release", 0]]]);
+
+    await old.terminate();
+    const formerly = (line: string) =>
+      spawnSync(deno, [...kaas, ...line.split(" "), "-b", upgraded.bootstrap], { encoding: "utf8" }).stderr;
+    for (const line of ["health", "topics delete t --purge --yes"]) {
+      assert.match(formerly(line), /this kaas command is of an earlier release/);
+    }
+    assert.match(formerly("snapshots list"), /does not support ListSnapshots/);
+    assert.match(await adminText("topics list", upgraded), /^t\b/m);
   },
 );

@@ -17,7 +17,7 @@ import {
 import { aclLines, type AclSource } from "../acls.ts";
 import { identityFact, NO_BASIS } from "./basis.ts";
 import { lockoutOf } from "./lockout.ts";
-import { nameProblem, unknownUserWarnings } from "./names.ts";
+import { nameProblem, unknownTopicWarnings, unknownUserWarnings } from "./names.ts";
 import { type Plan, shortList } from "./plan.ts";
 
 /** The ACLs of a running cluster, or without `client` those on a volume. */
@@ -34,17 +34,18 @@ export async function planAclCreation({ source, client }: AclTarget, params: Acl
   const acls = effectiveAcls(params.acls);
   // The subject of a certificate is no user with a password.
   const users = acls.flatMap(({ principal }) => /^User:(?!\*$|ANONYMOUS$)([^=]+)$/.exec(principal)?.[1] ?? []);
+  const loss = await lockoutOf(client, { added: acls });
+  const warnings = client
+    ? [...await unknownUserWarnings(client, users), ...await unknownTopicWarnings(client, acls)]
+    : [];
   return {
     subject: subjectOf(acls),
-    loss: await lockoutOf(client, { added: acls }),
+    loss,
+    effects: warnings,
     basis: NO_BASIS,
     async run() {
       await source.create(acls);
-      return {
-        result: acls,
-        lines: aclLines(acls),
-        warnings: client ? await unknownUserWarnings(client, users) : [],
-      };
+      return { result: acls, lines: aclLines(acls), warnings };
     },
   };
 }

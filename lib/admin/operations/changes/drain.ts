@@ -1,6 +1,7 @@
 /** Drains a broker, and forgets one that is gone. */
 
 import { systemClock, until } from "../../../base/clock.ts";
+import { CommandFailure } from "../../../base/command_errors.ts";
 import { counted } from "../../../base/counted.ts";
 import type { DrainState, Placement } from "../../../cluster/controller/placement.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
@@ -31,7 +32,7 @@ export function planDrain(placement: Placement, params: Drain): Plan {
       "The broker's partitions move to the others, and no data is copied.",
       "It stays drained, also after a restart, until you cancel the drain or forget the broker.",
     ],
-    basis: () => drainFacts(placement, nodeId),
+    basis: async () => [drainFact(nodeId, await placement.drain({ nodeId, action: "try" }))],
     async run(progress) {
       const before = await placement.drain({ nodeId, action: "start", partitionTimeoutMs });
       const total = before.names.length;
@@ -73,7 +74,7 @@ export function planDrainCancellation(placement: Placement, { nodeId }: OfBroker
     subject: `broker ${nodeId}`,
     loss: null,
     effects: ["The broker will be assigned partitions again."],
-    basis: () => drainFacts(placement, nodeId),
+    basis: async () => [drainFact(nodeId, await placement.drain({ nodeId, action: "status" }))],
     async run() {
       const { wasOrdered } = await placement.drain({ nodeId, action: "cancel" });
       const line = `broker ${nodeId} ${wasOrdered ? "is no longer" : "was not"} being drained`;
@@ -90,17 +91,17 @@ export async function planForgetting(client: ClusterClient, { nodeId }: OfBroker
     subject: `broker ${nodeId}`,
     loss: null,
     effects: ["The broker is unregistered. No data is lost, and it can join again.", ...warnings],
-    basis: () => [drainFact(nodeId, drain)],
+    async basis() {
+      if ((await client.nodeIds()).includes(nodeId)) {
+        throw new CommandFailure(`broker ${nodeId} is running; stop it first`);
+      }
+      return [drainFact(nodeId, drain)];
+    },
     async run() {
       await forgetBroker(client, nodeId);
       return { result: { nodeId }, lines: [`broker ${nodeId} is forgotten`], warnings };
     },
   };
-}
-
-/** A refusal is left to the order itself. */
-async function drainFacts(placement: Placement, nodeId: number): Promise<Fact[]> {
-  return [drainFact(nodeId, await placement.drain({ nodeId, action: "status" }).catch(() => null))];
 }
 
 function drainFact(nodeId: number, state: DrainState | null): Fact {

@@ -11,8 +11,9 @@ import type { ClusterClient } from "../../../network/client/cluster_client.ts";
 import { EARLIEST, LATEST, offsetsAt } from "../../../network/client/offsets.ts";
 import { partitionKey } from "../../../partition_state.ts";
 import { commitOffsets, committedOffsets, deleteGroup, describeGroup, OffsetsRefused } from "../groups.ts";
+import { existingTopics } from "../partitions.ts";
 import { setStartOffsets, sharePositions } from "../queues/share_offsets.ts";
-import { type Fact, readTopicFacts, unlessHidden, valueFact } from "./basis.ts";
+import { type Fact, topicFacts, unlessHidden, valueFact } from "./basis.ts";
 import { type Plan, shortList } from "./plan.ts";
 
 /** The position to reset offsets to. `offsets` has one for each partition, in their order. */
@@ -44,7 +45,7 @@ export async function planReset(
   params: OffsetReset,
 ): Promise<Plan<OffsetReset> & { readonly resets: readonly Reset[] }> {
   const { group, to } = params;
-  const type = await typeOfEmptyGroup(client, params);
+  const type = await typeOfEmptyGroup(client, params, ", or they undo the reset");
   const positions = type === null ? [] : await (type === "share" ? sharePositions : committedOffsets)(client, group);
   const committed = new Map(positions.map((one) => [partitionKey(one), one.offset]));
   const named = (params.partitions ?? positions).map(({ topic, partition }) => ({ topic, partition }));
@@ -56,7 +57,9 @@ export async function planReset(
   if (partitions.length === 0) {
     throw new CommandFailure(`${shortList(named.map(partitionKey)).join(", ")} has no committed offset to shift`);
   }
-  const at = (timestamp: number) => offsetsAt(client.leaders(), partitions, timestamp);
+  const topics = await existingTopics(client, [...new Set(partitions.map(({ topic }) => topic))]);
+  const leaders = client.leaders();
+  const at = (timestamp: number) => offsetsAt(leaders, partitions, timestamp);
   const starts = await at(EARLIEST);
   const ends = await at(LATEST);
   const times = to.kind === "time" ? await at(to.ms) : [];
@@ -79,14 +82,14 @@ export async function planReset(
       `The group would read ${counted(total(-1), "record")} again, and skip ${total(1)}.`,
     ],
     pinned: { ...params, partitions, to: { kind: "offsets", offsets: resets.map(({ newOffset }) => newOffset) } },
-    basis: async () => [
-      ...await readTopicFacts(client, partitions.map(({ topic }) => topic)),
-      ...resets.map((one) => offsetFact(group, one, one.currentOffset)),
-    ],
+    basis: () => [...topicFacts(topics), ...resets.map((one) => offsetFact(group, one, one.currentOffset))],
     async run() {
       const offsets = resets.map((one) => ({ ...one, offset: one.newOffset }));
-      const refusal = await (type === "share" ? setStartOffsets : commitOffsets)(client, group, offsets)
-        .then(() => null, (error) => error instanceof OffsetsRefused ? error : Promise.reject(error));
+      const refusal =
+        await (type === "share"
+          ? setStartOffsets(client, group, offsets)
+          : commitOffsets(client, group, offsets, topics))
+          .then(() => null, (error) => error instanceof OffsetsRefused ? error : Promise.reject(error));
       const refused = new Set(refusal?.refused.map(partitionKey));
       const result = resets.filter((one) => !refused.has(partitionKey(one)));
       const lines = result.length === 0 ? [] : [...resetLines(result), "", `${counted(result.length, "offset")} reset`];
@@ -107,12 +110,16 @@ function resetLines(resets: readonly Reset[]): string[] {
 }
 
 /** Returns null for a group that does not exist. @throws {CommandFailure} if the group has members */
-async function typeOfEmptyGroup(client: ClusterClient, { group, mustExist }: OffsetReset): Promise<string | null> {
+async function typeOfEmptyGroup(
+  client: ClusterClient,
+  { group, mustExist }: Pick<OffsetReset, "group" | "mustExist">,
+  why: string = "",
+): Promise<string | null> {
   try {
     const { type, state, members } = await describeGroup(client, group);
     if (members.length === 0) return type;
     throw new CommandFailure(
-      `group ${group} is ${state} with ${counted(members.length, "member")}; stop them first, or they undo the reset`,
+      `group ${group} is ${state} with ${counted(members.length, "member")}; stop them first${why}`,
     );
   } catch (error) {
     if (mustExist || !(error instanceof BrokerRefusal) || error.code !== ErrorCode.GROUP_ID_NOT_FOUND) throw error;
@@ -158,6 +165,7 @@ export function planGroupDeletion(client: ClusterClient, { groups }: GroupDeleti
     loss: null,
     effects: ["The committed offsets are deleted too. That cannot be undone."],
     async basis() {
+      for (const group of groups) await typeOfEmptyGroup(client, { group, mustExist: true }).catch(unlessHidden);
       const offsetsOf = async (group: string) =>
         (await committedOffsets(client, group).catch(unlessHidden)).map((one) => offsetFact(group, one, one.offset));
       return (await Array.fromAsync(groups, offsetsOf)).flat();

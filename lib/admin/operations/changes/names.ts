@@ -1,6 +1,7 @@
 /** Names that brokers accept, but that no client will ever have. */
 
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
+import { type Acl, WILDCARD } from "../../../security/authorization/acl.ts";
 import { servedUsers } from "../users.ts";
 
 /** Returns what is wrong with a name that a person has typed, or null. */
@@ -25,4 +26,14 @@ export async function unknownUserWarnings(client: ClusterClient, names: readonly
     if (!await users.has(name)) warnings.push(`No user with a password is named ${name}.`);
   }
   return warnings;
+}
+
+/** A topic may be created later. Asking for one that the caller may not describe would be audited, so this lists all. */
+export async function unknownTopicWarnings(client: ClusterClient, acls: readonly Acl[]): Promise<string[]> {
+  const named = acls.filter(({ type, patternType, name }) =>
+    type === "topic" && patternType === "literal" && name !== WILDCARD
+  );
+  const { topics } = await client.metadata(named.length > 0 ? null : []);
+  const unknown = new Set(named.map(({ name }) => name)).difference(new Set(topics.map(({ name }) => name)));
+  return Array.from(unknown, (name) => `No topic that you may describe is named ${name}.`);
 }

@@ -58,7 +58,8 @@ export interface Plan<Params = never> {
   readonly pinned?: Params;
   /**
    * What must stay as it is between a preview and its confirmation. Where the planner has read a fact, this returns that
-   * reading. It looks up only the others, so that a change without a preview asks for nothing more.
+   * reading. It looks up only the others, so that a change without a preview asks for nothing more. It also throws
+   * the refusals that can be foreseen, where the planner has left them to the brokers.
    */
   basis(): readonly Fact[] | Promise<readonly Fact[]>;
   /** Call it through {@link carryOut}. @throws {CommandFailure | KafkaError} if nothing was done */
@@ -140,8 +141,8 @@ export async function confirmedPlan<Params>(
 }
 
 /**
- * Runs a plan. A request whose answer is lost is sent again, and may then be refused because the first one has worked. So
- * after a lost answer, no failure proves that nothing was done.
+ * Runs a plan. One of Kafka's requests whose answer is lost either fails, or is sent again and may be refused because the
+ * first one has worked. So after such a loss, no failure proves that nothing was done.
  * @param client null for a change on the volume
  */
 export async function carryOut(

@@ -5,6 +5,8 @@ import { CommandFailure } from "../../../base/command_errors.ts";
 import { counted } from "../../../base/counted.ts";
 import { tableLines } from "../../../base/text_table.ts";
 import type { BalanceParams, BalancePlan, Placement } from "../../../cluster/controller/placement.ts";
+import { nodeIdOf } from "../../../cluster/membership/broker_record.ts";
+import { CLUSTER_FOLDER } from "../../../volume/layout.ts";
 import { valueFact } from "./basis.ts";
 import type { Plan } from "./plan.ts";
 
@@ -49,13 +51,17 @@ export function planRebalance(placement: Placement, params: Rebalance): Plan {
 
 function planLines({ by, moves, shares }: BalancePlan): string[] {
   const kib = (bytes: number) => (bytes / 1024).toFixed(1);
-  const rows = moves.map((move) => [move.partition, move.from, move.to, kib(move.bytesPerSecond)]);
+  const led = moves.filter(({ partition }) => !partition.startsWith(`${CLUSTER_FOLDER}/`));
+  const rows = led.map((move) => [move.partition, nodeIdOf(move.from), nodeIdOf(move.to), kib(move.bytesPerSecond)]);
+  const shards = moves.length === led.length ? "" : `, and ${counted(moves.length - led.length, "coordinator")}`;
   return [
-    `by ${by}: ${moves.length === 0 ? "nothing has to move" : counted(moves.length, "move")}`,
-    ...moves.length === 0 ? [] : [...tableLines(["PARTITION", "FROM", "TO", "#KIB/S"], rows), ""],
+    `by ${by}: ${moves.length === 0 ? "nothing has to move" : counted(led.length, "move") + shards}`,
+    ...led.length === 0 ? [] : [...tableLines(["PARTITION", "FROM", "TO", "#KIB/S"], rows), ""],
     ...tableLines(
       ["BROKER", "#PARTITIONS", "#AFTER", "#KIB/S", "#AFTER"],
-      shares.map(({ broker, partitions, bytesPerSecond }) => [broker, ...partitions, ...bytesPerSecond.map(kib)]),
+      shares.map((
+        { broker, partitions, bytesPerSecond },
+      ) => [nodeIdOf(broker), ...partitions, ...bytesPerSecond.map(kib)]),
     ),
   ];
 }

@@ -7,7 +7,7 @@ import { tableLines } from "../../../base/text_table.ts";
 import type { TopicPartition } from "../../../base/topic_partition.ts";
 import { BrokerRefusal } from "../../../network/client/broker_refusal.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
-import { keysOf } from "../../../network/client/leaders.ts";
+import { keysOf, type Leaders } from "../../../network/client/leaders.ts";
 import { findOffsets, LATEST } from "../../../network/client/offsets.ts";
 import { partitionKey } from "../../../partition_state.ts";
 import { deleteRecordsRequest, deleteRecordsResponse } from "../../../protocol/messages/delete_records.ts";
@@ -42,7 +42,9 @@ export async function planRecordDeletion(client: ClusterClient, params: RecordDe
   const topicIds = new Map(topics.map(({ name, topicId }) => [name, topicId]));
   await refuseCompacted(client, topics.map(({ name }) => name!));
   const ends = new Map<Cut, number>();
-  const unreached = await findOffsets(client.leaders(), params.cuts, LATEST, (cut, end) => ends.set(cut, end))
+  // These leaders refuse a later topic of the same name.
+  const leaders = client.leaders();
+  const unreached = await findOffsets(leaders, params.cuts, LATEST, (cut, end) => ends.set(cut, end))
     .catch((error: Error) => ends.size === 0 ? Promise.reject(error) : error);
   const beyond = [...ends].filter(([{ offset }, end]) => offset > end).map(([cut, end]) =>
     `${partitionKey(cut)} ends at ${end}, so offset ${cut.offset} is not in the log`
@@ -63,7 +65,7 @@ export async function planRecordDeletion(client: ClusterClient, params: RecordDe
       ...params.cuts.map((cut) => valueFact(partitionKey(cut), ends.has(cut) ? "available" : "unavailable")),
     ],
     async run(progress) {
-      const { done, failures } = await deleteRecords(client, cuts);
+      const { done, failures } = await deleteRecords(leaders, cuts);
       const removal = await removeBytes(
         client,
         done.map((one) => ({ ...one, topicId: topicIds.get(one.topic)! })),
@@ -128,16 +130,16 @@ async function removeBytes(
   };
 }
 
-async function deleteRecords(client: ClusterClient, cuts: readonly Cut[]) {
+async function deleteRecords(leaders: Leaders, cuts: readonly Cut[]) {
   const starts = new Map<Cut, number>();
   const failures: string[] = [];
-  await client.leaders().ask(cuts, async (nodeId, led) => {
-    const { topics } = await client.node(nodeId, deleteRecordsRequest, deleteRecordsResponse, {
+  await leaders.ask(cuts, async (nodeId, led) => {
+    const { topics } = await leaders.brokers.node(nodeId, deleteRecordsRequest, deleteRecordsResponse, {
       topics: led.map(({ name, keys }) => ({
         name,
         partitions: Array.from(keys, ([partitionIndex, { offset }]) => ({ partitionIndex, offset })),
       })),
-      timeoutMs: client.timeoutMs,
+      timeoutMs: leaders.brokers.timeoutMs,
     });
     return topics.flatMap(({ name, partitions }) =>
       partitions.flatMap(({ partitionIndex, errorCode, lowWatermark }) => {

@@ -50,6 +50,10 @@ export async function planSettings(
   { resources, changes: given, isDryRun = false }: SettingsAlteration,
 ): Promise<Plan> {
   const changes = trimmed(given);
+  const topics = await readTopicFacts(
+    client,
+    resources.filter(({ type }) => type === ResourceType.topic).map(({ name }) => name),
+  );
   for (const resource of resources) {
     await requireKnownRemovals(client, resource, changes);
     await alterConfigs(client, resource, changes, true);
@@ -62,7 +66,7 @@ export async function planSettings(
     subject: shortList(resources.map(resourceText)).join(", "),
     loss: isDryRun ? null : loss,
     effects: limits,
-    basis: () => settingFacts(client, resources, changes),
+    basis: async () => [...topics, ...await settingFacts(client, resources, changes)],
     async run() {
       const { done, failures } = await forEachItem(resources, async (resource) => {
         if (!isDryRun) await alterConfigs(client, resource, changes, false);
@@ -79,12 +83,10 @@ async function settingFacts(
   resources: readonly Resource[],
   changes: ReadonlyMap<string, string | null>,
 ): Promise<Fact[]> {
-  const topics = resources.filter(({ type }) => type === ResourceType.topic).map(({ name }) => name);
-  const values = (await describeConfigs(client, resources).catch(unlessHidden)).flatMap(({ resource, configs }) =>
+  return (await describeConfigs(client, resources).catch(unlessHidden)).flatMap(({ resource, configs }) =>
     configs.filter(({ name }) => changes.has(name))
       .map(({ name, value }) => valueFact(`${name} of ${resourceText(resource)}`, value))
   );
-  return [...await readTopicFacts(client, topics), ...values];
 }
 
 /** A broker removes any name without a word, which would hide a typing error. */

@@ -4,8 +4,9 @@ import { CommandFailure } from "../../../base/command_errors.ts";
 import { sizeText } from "../../../base/text_table.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
 import { call } from "../call.ts";
+import { existingTopics } from "../partitions.ts";
 import { holeLines, listSnapshots, snapshotContent } from "../snapshots.ts";
-import { identityFact, NO_BASIS } from "./basis.ts";
+import { identityFact, unlessHidden } from "./basis.ts";
 import { forEachItem, type Plan } from "./plan.ts";
 
 export interface SnapshotCreation {
@@ -18,7 +19,14 @@ export function planSnapshot(client: ClusterClient, params: SnapshotCreation): P
   return {
     subject: params.name === null ? "the snapshots" : `snapshot ${params.name}`,
     loss: null,
-    basis: NO_BASIS,
+    async basis() {
+      await existingTopics(client, params.topics?.filter((name) => !name.endsWith("*")) ?? []).catch(unlessHidden);
+      const all = params.name === null ? [] : await listSnapshots(client).catch(unlessHidden);
+      if (all.some(({ name }) => name === params.name)) {
+        throw new CommandFailure(`snapshot ${params.name} already exists`);
+      }
+      return [];
+    },
     async run(progress) {
       const result = await call(client, "CreateSnapshot", params, { subject: "snapshot", progress });
       return {

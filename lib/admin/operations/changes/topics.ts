@@ -16,7 +16,7 @@ import { call, isKaas } from "../call.ts";
 import { ResourceType } from "../configs.ts";
 import { existingTopics } from "../partitions.ts";
 import { listDeletedTopics } from "../snapshots.ts";
-import { identityFact, NO_BASIS, topicFacts } from "./basis.ts";
+import { identityFact, topicFacts } from "./basis.ts";
 import { forEachItem, jointLoss, type Plan, shortList } from "./plan.ts";
 import { remainingCopies } from "./remaining_copies.ts";
 import { endangeredRecords, movedKeys } from "./removed_records.ts";
@@ -49,27 +49,35 @@ export interface TopicCreation {
 export function planTopicCreation(client: ClusterClient, params: TopicCreation): Plan {
   const { partitions: numPartitions = -1, replicationFactor = -1, ifNotExists } = params;
   const configs = configsOf(params.settings);
+  const create = async (validateOnly: boolean) => {
+    const { topics } = await client.controller(createTopicsRequest, createTopicsResponse, {
+      topics: params.topics.map((name) => ({ name, numPartitions, replicationFactor, assignments: [], configs })),
+      timeoutMs: client.timeoutMs,
+      validateOnly,
+    });
+    const refused = topics.filter(({ errorCode }) => !ifNotExists || errorCode !== ErrorCode.TOPIC_ALREADY_EXISTS);
+    return { topics, failures: failuresOf(refused, "Create") };
+  };
   return {
     subject: subjectOf(params.topics),
     loss: null,
     effects: endangeredRecords(configs).map((text) => `Records ${text} are deleted for good.`),
-    // The brokers refuse a name that is taken.
-    basis: NO_BASIS,
+    async basis() {
+      const { failures } = await create(true);
+      if (failures.length > 0) throw new CommandFailure(failures.join("; "));
+      return [];
+    },
     async run() {
-      const { topics } = await client.controller(createTopicsRequest, createTopicsResponse, {
-        topics: params.topics.map((name) => ({ name, numPartitions, replicationFactor, assignments: [], configs })),
-        timeoutMs: client.timeoutMs,
-      });
+      const { topics, failures } = await create(false);
       const result = topics.filter(({ errorCode }) => errorCode === ErrorCode.NONE)
         .map(({ name, topicId, numPartitions }) => ({ topic: name, topicId, partitions: numPartitions }));
-      const refused = topics.filter(({ errorCode }) => !ifNotExists || errorCode !== ErrorCode.TOPIC_ALREADY_EXISTS);
       return {
         result,
         // The count is -1 for a user who may not describe the topic's settings.
         lines: result.map(({ topic, partitions }) =>
           `topic ${topic} created${partitions < 0 ? "" : ` with ${counted(partitions, "partition")}`}`
         ),
-        failures: failuresOf(refused, "Create"),
+        failures,
       };
     },
   };

@@ -33,7 +33,12 @@ export async function planPassword(users: Users, acls: AclSource, params: Passwo
         : `there is no user ${user}`,
     );
   }
-  const inherited = isNew ? await inheritedAclLines(acls, user) : [];
+  const inherited = !isNew ? [] : [
+    ...await users.isSuperUser(user)
+      ? [`${user} is in super.users, and may do everything, whatever the ACLs say.`]
+      : [],
+    ...await inheritedAclLines(acls, user),
+  ];
   return {
     subject: `user ${user}`,
     loss: null,

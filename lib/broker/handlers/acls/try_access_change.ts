@@ -11,18 +11,20 @@ import type { Broker } from "../shared/served_broker.ts";
 const TO_UNDO = operationBits("Alter", "Describe");
 
 export function tryAccessChange({ authorizer, authentication }: Broker): Handlers["TryAccessChange"] {
-  return ({ added, removed, deletedUser }, { context: { principal, clientHost: host } }) => {
+  return ({ added, removed, deletedUser, createdUser }, { context: { principal, clientHost: host } }) => {
     const gone = new Set(aclsOf(removed).map(aclKey));
     const kept = authorizer.table.acls.filter((acl) => acl.type === "cluster" && !gone.has(aclKey(acl)));
     const after = new AclTable([...kept, ...aclsOf(added)], authorizer.policy);
     const mayUndo = (id: string) =>
-      (deletedUser === null || id !== `User:${deletedUser}`) &&
+      (deletedUser === undefined || id !== `User:${deletedUser}`) &&
       (authorizer.mode === "off" ||
         (after.operations({ principal: id, host }, "cluster", CLUSTER) & TO_UNDO) === TO_UNDO);
-    if (principal.isBroker || mayUndo(principal.id)) return { callerMayUndo: true, otherAdministrator: null };
+    const callerMayUndo = principal.isBroker || mayUndo(principal.id);
+    const others = callerMayUndo ? [] : authentication.users.names();
     return {
-      callerMayUndo: false,
-      otherAdministrator: authentication.users.names().find((name) => mayUndo(`User:${name}`)) ?? null,
+      callerMayUndo,
+      otherAdministrator: others.find((name) => mayUndo(`User:${name}`)) ?? null,
+      isSuperUser: authorizer.policy.superUsers.includes(`User:${createdUser ?? ""}`),
     };
   };
 }

@@ -7,7 +7,7 @@ export function placementHandlers({ placement }: Broker): Handlers<"DrainBroker"
   return {
     async DrainBroker(order, { access }) {
       const state = await placement.drain(order);
-      if (order.action === "status") return state;
+      if (order.action === "status" || order.action === "try") return state;
       access.changed(order.action === "start" ? "drain requested" : "drain cancelled", { broker: order.nodeId });
       return state;
     },

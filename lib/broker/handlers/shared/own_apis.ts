@@ -1,5 +1,6 @@
 /** What the handlers of kaas's own operations have in common. */
 
+import { ErrorCode, type Refusal, refuse } from "../../../base/errors.ts";
 import type { RequestContext } from "../../../network/server/handler.ts";
 import type { Progress } from "../../../operations/declaration.ts";
 import type { OperationName, Order, Output } from "../../../operations/table.ts";
@@ -18,6 +19,11 @@ export interface Call {
 export type Handlers<Names extends OperationName = OperationName> = {
   readonly [Name in Names]: (order: Order<Name>, call: Call) => Output<Name> | Promise<Output<Name>>;
 };
+
+export const EARLIER_TOOL: Refusal = refuse(
+  ErrorCode.INVALID_REQUEST,
+  "this kaas command is of an earlier release; use the kaas command of the brokers' release",
+);
 
 /** ApiVersions lists kaas's own API only to kaas's own tools. */
 export function isKaasTool({ clientId }: RequestContext): boolean {

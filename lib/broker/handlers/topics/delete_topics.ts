@@ -13,6 +13,7 @@ import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import { ZERO_UUID } from "../../../protocol/schema.ts";
 import type { Access } from "../../../security/authorization/authorizer.ts";
 import { audited, type CheckingHandler, TOPIC_DENIED } from "../shared/guard.ts";
+import { EARLIER_TOOL, isKaasTool } from "../shared/own_apis.ts";
 import type { Broker } from "../shared/served_broker.ts";
 import { changeWithTimeout } from "../shared/topic_creation.ts";
 
@@ -50,6 +51,8 @@ export function deleteTopicsHandler(
       );
       const responses = await new YieldingItems().map(targetsOf(broker, specs, access), async ({ spec, topic }) => {
         if (isRefusal(topic)) return result(spec, topic);
+        // Only an earlier kaas deletes by name. It takes this broker for Kafka, and would leave out a purge.
+        if (spec.name !== null && isKaasTool(context) && !context.principal.isBroker) return result(spec, EARLIER_TOOL);
         const excess = quota.take(topic.partitionCount);
         if (excess !== null) return result(topic, excess);
         const audit = audited(access, "topic deleted", { topic: topic.name });

@@ -102,13 +102,17 @@ export class FetchSession implements PartitionWatcher {
   /**
    * Returns the partitions that a fetch has to read, in the order of the response.
    * @param conditions a fingerprint of all else that a read depends on. A change makes all partitions active.
+   * @param onQuiet called for each quiet partition, every few seconds
    */
-  active(conditions: string, nowMs: number): FetchPartition[] {
+  active(conditions: string, nowMs: number, onQuiet?: (partition: ReadablePartition) => void): FetchPartition[] {
     if (conditions !== this.#conditions) this.#activateAll();
     this.#conditions = conditions;
     if (nowMs >= this.#recheckAtMs) {
       this.#recheckAtMs = nowMs + RECHECK_MS;
-      for (const partition of this.#quiet.keys()) if (!partition.servingLog) this.partitionChanged(partition);
+      for (const partition of this.#quiet.keys()) {
+        if (partition.servingLog) onQuiet?.(partition);
+        else this.partitionChanged(partition);
+      }
     }
     return [...this.#active].sort((a, b) => a.rank - b.rank);
   }

@@ -30,7 +30,9 @@ interface Answer {
 }
 
 Deno.test("Each of kaas's own APIs and operations, and each of the console, has a row", () => {
-  const own = servedApis.keys().filter((name) => servedApis.get(name)!.request.apiKey >= 900 && name !== "Operation");
+  const own = servedApis.keys().filter((name) =>
+    servedApis.get(name)!.request.apiKey >= 900 && !["Operation", "EarlierHealth"].includes(name)
+  );
   assert.deepEqual(new Set(own), new Set(BETWEEN_BROKERS));
   assert.deepEqual(new Set(Object.keys(table)), new Set(Object.keys(API_ROWS)));
   assert.deepEqual(new Set(operations.keys()), new Set(Object.keys(CONSOLE_ROWS)));
