@@ -23,7 +23,7 @@ export function topicsAtStake(request: AnyMessage, version: number, value: unkno
   if (validateOnly) return [];
   switch (request.name.replace(/Request$/, "")) {
     case "DeleteTopics":
-      return version >= 6 ? [] : topicNames;
+      return version >= 6 ? topics.flatMap(({ name }) => name ?? []) : topicNames;
     case "OffsetCommit":
       // The coordinator fences a member's late commit.
       return memberId ? [] : topics.map(({ name }) => name!);

@@ -6,6 +6,7 @@
 import assert from "node:assert/strict";
 import { operations } from "../../../lib/admin/console/server/thread.ts";
 import { carryOut } from "../../../lib/admin/operations/changes/plan.ts";
+import { operationRequest } from "../../../lib/protocol/messages/operation.ts";
 import { orders, startServed } from "../../clients/console/served.ts";
 import { WireClient } from "../../support/brokers/wire_broker.ts";
 import { aclOf } from "../../support/clients/loose_client.ts";
@@ -322,7 +323,9 @@ Deno.test("If an answer is lost, each change says what the cluster says, or that
       const outcome = await carryOut(plan, losing.client, () => {}).catch((error) => ({ lines: [error.message] }));
       const { lines, warnings = [], failures = [], isInDoubt } = outcome;
       // Two steps send nothing.
-      assert.equal(losing.client.connectionFailures > 0, !/partitions already|ambiguous/.test(says.source));
+      assert.equal(losing.lostKey() !== null, !/partitions already|ambiguous/.test(says.source));
+      // One of kaas's own operations gets its first outcome.
+      if (losing.lostKey() === operationRequest.apiKey) assert.equal(isInDoubt, undefined);
       if (isInDoubt) assert.match(failures[0], /may have been made/);
       else assert.match([...lines, ...warnings].join("\n"), says);
       assert.equal(failures.length > 0, isInDoubt === true);

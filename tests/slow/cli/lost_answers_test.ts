@@ -14,7 +14,12 @@ import { until } from "../../support/processes/broker_process.ts";
 import { freePort } from "../../support/processes/ports.ts";
 import { send } from "./situation_rows.ts";
 
-const [OFFSET_COMMIT, DELETE_TOPICS, DELETE_RECORDS, CREATE_PARTITIONS, DELETE_GROUPS, ALTER] = [8, 20, 21, 37, 42, 44];
+const OFFSET_COMMIT = 8;
+const DELETE_TOPICS = 20;
+const DELETE_RECORDS = 21;
+const CREATE_PARTITIONS = 37;
+const DELETE_GROUPS = 42;
+const ALTER = 44;
 
 /** Starts a broker that clients and other brokers reach only through a relay. */
 async function behindRelay(cleanup) {

@@ -8,6 +8,7 @@ const ROUTING = [3, 10, 18];
 
 export function losingClient(port: number) {
   let isArmed = false;
+  let lostKey: number | null = null;
   const client = new ClusterClient({
     bootstrap: [{ host: "127.0.0.1", port }],
     timeoutMs: 60_000,
@@ -20,6 +21,7 @@ export function losingClient(port: number) {
             if (isArmed && !ROUTING.includes(bytes[4] << 8 | bytes[5])) {
               isArmed = false;
               isDoomed = true;
+              lostKey = bytes[4] << 8 | bytes[5];
             }
             return socket.write(bytes);
           },
@@ -29,5 +31,10 @@ export function losingClient(port: number) {
       };
     },
   });
-  return { client, loseNextChange: () => isArmed = true, [Symbol.dispose]: () => client.close() };
+  return {
+    client,
+    lostKey: () => lostKey,
+    loseNextChange: () => isArmed = true,
+    [Symbol.dispose]: () => client.close(),
+  };
 }

@@ -13,7 +13,8 @@ export async function losingRelay(targetPort: number) {
     }
     front.on("data", (bytes) => {
       if (armed?.isMeant(bytes.length > 6 && bytes.readInt16BE(4), bytes.toString("latin1"))) {
-        [doomed, armed] = [armed, null];
+        doomed = armed;
+        armed = null;
       }
       back.write(bytes);
     });

@@ -48,14 +48,16 @@ export async function planSnapshotDeletion(client: ClusterClient, { snapshots }:
   const idOf = (given: string) => all.findLast(({ id, name }) => id === given || name === given)?.id;
   const doomed = snapshots.filter((given) => idOf(given) !== undefined);
   const absent = snapshots.filter((given) => idOf(given) === undefined).map((given) => `there is no snapshot ${given}`);
-  if (doomed.length === 0) throw new CommandFailure(absent.join("; "));
   return {
     subject: `snapshot ${snapshots.join(", ")}`,
-    loss: {
+    loss: doomed.length === 0 ? null : {
       question: `Permanently delete ${doomed.join(", ")}?`,
       effects: ["Records that only the snapshot still has are gone for good. Topics and clones keep theirs."],
     },
-    basis: () => snapshots.map((given) => identityFact(`snapshot ${given}`, idOf(given))),
+    basis() {
+      if (doomed.length === 0) throw new CommandFailure(absent.join("; "));
+      return snapshots.map((given) => identityFact(`snapshot ${given}`, idOf(given)));
+    },
     async run() {
       const remove = (given: string) =>
         call(client, "DeleteSnapshot", { id: idOf(given)! }, { subject: `snapshot ${given}` });

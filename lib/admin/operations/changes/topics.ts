@@ -149,13 +149,10 @@ export async function planTopicDeletion(client: ClusterClient, params: TopicDele
   const wanted = new Set(params.topics);
   const earlier = (purges ? await listDeletedTopics(client) : []).filter(({ name }) => wanted.has(name));
   const { topics: found } = await client.metadata([...wanted]);
-  const present = found.filter(({ errorCode }) => errorCode === ErrorCode.NONE);
+  // A name that the plan leaves out is not sent either, since somebody may create that topic meanwhile.
+  const present = found.filter(({ errorCode }) => errorCode !== ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
   const doomed = new Set([...present, ...earlier].map(({ name }) => name!));
-  const isAbsent = ({ errorCode }: TopicResult) => errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
-  const skipped = found.filter((one) =>
-    !present.includes(one) && !(isAbsent(one) && (params.ifExists || doomed.has(one.name!)))
-  );
-  if (doomed.size === 0 && skipped.length > 0) throw new CommandFailure(failuresOf(skipped, "Delete").join("; "));
+  const absent = params.ifExists ? [] : found.filter(({ name }) => !doomed.has(name!));
   const names = [...doomed].join(", ");
   const fate = keepsTopics && !purges ? "It can be undeleted for a while." : "That cannot be undone.";
   return {
@@ -167,10 +164,13 @@ export async function planTopicDeletion(client: ClusterClient, params: TopicDele
         ...recoveryCopyLines([], earlier),
       ],
     },
-    basis: () => topicFacts(found),
+    basis() {
+      if (doomed.size === 0 && absent.length > 0) throw new CommandFailure(`there is no topic ${absent[0].name}`);
+      return topicFacts(found);
+    },
     async run() {
-      const refused = await deleteTopics(client, present);
-      const gone = [...present, ...earlier].filter(({ name }) => !refused.some((one) => one.name === name));
+      const { deleted, refused } = await deleteTopics(client, present);
+      const gone = [...deleted, ...earlier.filter(({ name }) => !refused.some((one) => one.name === name))];
       const purged = await forEachItem(
         purges ? gone : [],
         ({ name, topicId }) => purge(client, { topic: name!, topicId }),
@@ -187,23 +187,25 @@ export async function planTopicDeletion(client: ClusterClient, params: TopicDele
           `topic ${topic} deleted${expiresMs === null ? "" : `; it can be undeleted until ${timeText(expiresMs)}`}`
         ),
         warnings: purges ? await remainingCopies(client, result.map(({ topic }) => topic)) : [],
-        failures: [...failuresOf([...refused, ...skipped], "Delete"), ...purged.failures],
+        failures: [...failuresOf([...refused, ...absent], "Delete"), ...purged.failures],
       };
     },
   };
 }
 
-/** Deletes by ID, so that a repeated request cannot reach a later topic of the same name. Returns the refusals. */
-async function deleteTopics(client: ClusterClient, topics: readonly TopicMetadata[]): Promise<TopicResult[]> {
+/** Deletes by ID where the caller may know it, so that a repeated request cannot reach a later topic of the same name. */
+async function deleteTopics(client: ClusterClient, topics: readonly TopicMetadata[]) {
   const { responses } = await client.controller(deleteTopicsRequest, deleteTopicsResponse, {
     topics: topics.map(({ name, topicId }) => ({ name: topicId === ZERO_UUID ? name : null, topicId })),
     topicNames: topics.map(({ name }) => name!),
     timeoutMs: client.timeoutMs,
   });
   const names = new Map(topics.map(({ name, topicId }) => [topicId, name]));
+  const results = responses.map((one) => ({ ...one, name: one.name ?? names.get(one.topicId)! }));
   // A topic that is absent now may have been deleted by an attempt whose answer was lost.
-  return responses.filter(({ errorCode }) => errorCode !== ErrorCode.NONE && errorCode !== ErrorCode.UNKNOWN_TOPIC_ID)
-    .map((one) => ({ ...one, name: one.name ?? names.get(one.topicId)! }));
+  const isGone = ({ errorCode }: TopicResult) =>
+    errorCode === ErrorCode.NONE || errorCode === ErrorCode.UNKNOWN_TOPIC_ID;
+  return { deleted: results.filter(isGone), refused: results.filter((one) => !isGone(one)) };
 }
 
 function purge(client: ClusterClient, deleted: TopicPurge): Promise<boolean> {

@@ -51,8 +51,9 @@ export function deleteTopicsHandler(
       );
       const responses = await new YieldingItems().map(targetsOf(broker, specs, access), async ({ spec, topic }) => {
         if (isRefusal(topic)) return result(spec, topic);
-        // Only an earlier kaas deletes by name. It takes this broker for Kafka, and would leave out a purge.
-        if (spec.name !== null && isKaasTool(context) && !context.principal.isBroker) return result(spec, EARLIER_TOOL);
+        // Only an earlier kaas names a topic whose ID it may know. It takes this broker for Kafka, and leaves out a purge.
+        const isByName = spec.name !== null && access.sees("topic", spec.name);
+        if (isByName && isKaasTool(context) && !context.principal.isBroker) return result(spec, EARLIER_TOOL);
         const excess = quota.take(topic.partitionCount);
         if (excess !== null) return result(topic, excess);
         const audit = audited(access, "topic deleted", { topic: topic.name });

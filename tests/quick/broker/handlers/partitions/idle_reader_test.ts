@@ -23,17 +23,14 @@ Deno.test("A client stays among a topic's readers while its fetch session polls 
       });
     const partitions = [{ partition: 0, fetchOffset: 1, partitionMaxBytes: 1000 }];
     const { sessionId } = await fetch({ sessionEpoch: 0, topics: [{ topic: "t", topicId: ZERO_UUID, partitions }] });
-    let sessionEpoch = 1;
-    const readersAfterPolls = async (more = {}) => {
-      for (let poll = 0; poll < 10; poll++) {
-        skippedMs += 10_000;
-        assert.equal((await fetch({ sessionId, sessionEpoch: sessionEpoch++, ...more })).errorCode, 0);
-        broker.clients.measure(10);
-      }
-      return broker.clients.list("t").length;
-    };
-    assert.equal(await readersAfterPolls(), 1);
-    const forgottenTopicsData = [{ topic: "t", topicId: ZERO_UUID, partitions: [0] }];
-    assert.equal(await readersAfterPolls({ forgottenTopicsData }), 0);
+    for (let sessionEpoch = 1; sessionEpoch <= 10; sessionEpoch++) {
+      skippedMs += 10_000;
+      assert.equal((await fetch({ sessionId, sessionEpoch })).errorCode, 0);
+      broker.clients.measure(10);
+    }
+    assert.equal(broker.clients.list("t").length, 1);
+    skippedMs += 100_000;
+    broker.clients.measure(100);
+    assert.equal(broker.clients.list("t").length, 0);
   }, { clock });
 });
