@@ -82,7 +82,7 @@ function recoveryCommands(context: CommandContext) {
           "--from <SOURCE>",
           'take the records from the object store: "backup", or the URL of another repository',
         )
-          .argParser((text) => text === "backup" ? text : parseStoreUrl(text)).conflicts(["snapshot", "groups"]),
+          .argParser((text) => text === "backup" ? text : parseStoreUrl(text)).conflicts("snapshot"),
       )
       .option(
         "--backup <ID>",
@@ -101,7 +101,7 @@ function recoveryCommands(context: CommandContext) {
       .option("--as <NAME>", "give it another name")
       .option("--replace", "if the topic has been recreated, delete the recreated topic in the same step")
       .option("--config <NAME=VALUE>", "override one of the topic's former settings (repeatable)", collect)
-      .option("--yes", "do not ask, even if --config may delete records")
+      .option("--yes", "do not ask, even if --replace or --config deletes records")
       .action(async (topic, options) => await (await actions()).undelete(context, topic, options)),
     fromThePast("clone", "Make a new topic that shares the files of another.")
       .argument("<TOPIC>", "the source")

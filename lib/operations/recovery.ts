@@ -29,12 +29,22 @@ const copy = {
   newName: text,
   configs: list(z.strictObject({ name: text, value: string })).default([]),
 };
+/**
+ * By partition, where the replaced topic ended when its records were counted; null for one that was offline. Any later
+ * record refuses the change. Default: the ends when the change begins.
+ */
+export const endOffsets = list(z.int().nonnegative().nullable()).optional();
 const rewind = {
   /** -1 for all records. */
   timeMs: number.default(-1),
   /** Whether the copy gives up the records that its source has lost. */
   acceptsLosses: flag,
   validateOnly: flag,
+  /** Whether to replace the topic that has the new name. */
+  replaces: flag,
+  endOffsets,
+  /** The groups whose offsets are copied. A restore takes all. */
+  groups: list(text, 1000).default([]),
 };
 /** `liftedFrom` is the value that would have deleted records; null unless the limit was lifted. */
 const retention = rows({
@@ -50,8 +60,19 @@ const kept = rows({
   /** The transactions that are open in the copy, and are aborted there. */
   aborted: rows({ producerId: number, firstOffset: number }),
 });
-/** By partition, the offsets of the replaced topic when it was deleted; null unless it can be undeleted. */
-const former = rows({ start: number, end: number }).nullable();
+/** What a trial finds out about the topic that is to be replaced. */
+const replacement = {
+  kept,
+  replaced: z.object({
+    /** By partition; null for one that is offline. `isWritten` says that a producer has added records. */
+    extents: z.array(z.object({ start: number, end: number, isWritten: boolean }).nullable()),
+    /** Whether it can be undeleted afterwards. */
+    isKept: boolean,
+  }).optional(),
+  /** The groups that must stop first, and the number of further ones, which the caller may not describe. */
+  activeGroups: strings,
+  hiddenGroupCount: number.optional(),
+};
 
 const backup = { id: string, takenMs: number, bytes: number };
 /** What a restore would lack; see `Omissions`. */
@@ -80,6 +101,12 @@ function toCreate(topic: string, configs: readonly unknown[]): Need[] {
 function toCopy({ topic, newName, configs }: z.output<z.ZodObject<typeof copy>>): Need[] {
   const reading = topic === newName ? [] : [onTopic("Read", topic)];
   return [...toCreate(newName, configs), onTopic("Write", newName), ...reading];
+}
+
+/** Copied offsets are new commits. */
+function toCommit({ newName, groups }: { newName: string; groups: readonly string[] }): Need[] {
+  const onGroups = groups.map((name): Need => ({ operation: "Read", type: "group", name }));
+  return groups.length > 0 ? [onTopic("Read", newName), ...onGroups] : [];
 }
 
 function replacementOf(topic: string): { what: string; topic: string } {
@@ -155,15 +182,15 @@ export const recovery = {
 
   /** Says which records `newName` would keep if the deleted topic replaced it. */
   TryUndelete: declare({
-    input: { ...deletedTopic, newName: text },
-    output: kept,
+    input: { ...deletedTopic, newName: text, endOffsets },
+    output: z.object(replacement),
     needs: ({ topic, newName }) => [onTopic("Describe", topic), onTopic("Describe", newName)],
     isLong: true,
   }),
 
   UndeleteTopic: declare({
     /** With `replaces`, a topic that has the new name is deleted. */
-    input: { ...copy, ...deletedTopic, replaces: flag },
+    input: { ...copy, ...deletedTopic, replaces: flag, endOffsets },
     /** `leftGroupCount` counts the groups whose offsets did not get the new name, because the caller may not commit them. */
     output: z.object({ topic: string, topicId: string, partitions: number, retention, leftGroupCount: number }),
     // Under its own name, an undelete only undoes a deletion: the topic gets no record that it did not have.
@@ -181,11 +208,8 @@ export const recovery = {
     input: {
       ...copy,
       ...rewind,
-      replaces: flag,
       /** An ID or a name. By default the first snapshot after `timeMs`, or else the topic itself. */
       snapshot: text.nullable().default(null),
-      /** The groups whose offsets are copied. A restore takes all. */
-      groups: list(text, 1000).default([]),
     },
     output: z.object({
       topic: string,
@@ -203,23 +227,18 @@ export const recovery = {
         endOffset: number,
         presentEndOffset: number.nullable(),
       }),
-      kept,
+      ...replacement,
       holes,
-      former,
       offsets: rows({ groupId: string, partition: number, offset: number, metadata: string }),
       /** The share groups whose state goes along. */
       shareGroups: strings,
-      /** The groups that must stop first, and the number of further ones, which the caller may not describe. */
-      activeGroups: strings,
-      hiddenGroupCount: number.optional(),
     }),
     // A clone takes a snapshot, which briefly holds all coordinators, or reads records that may have been deleted since.
     needs: (input) => [
       ...administers(),
       ...toCopy(input),
       ...input.topic === input.newName ? [toDelete(input.topic)] : [],
-      ...input.groups.length > 0 ? [onTopic("Read", input.newName)] : [],
-      ...input.groups.map((name): Need => ({ operation: "Read", type: "group", name })),
+      ...toCommit(input),
     ],
     isLong: true,
     changes: ({ validateOnly }) => !validateOnly,
@@ -300,8 +319,6 @@ export const recovery = {
       url: text.nullable(),
       /** An ID, or null for the latest backup that has the topic. */
       backup: text.nullable(),
-      /** Whether to replace the topic that has the new name. */
-      replaces: flag,
     },
     /** See `RestoreReport`. */
     output: z.object({
@@ -314,12 +331,23 @@ export const recovery = {
       clusterId: string,
       topics: rows({ topic: string, partitions: number, retention }),
       pinProblem: string.nullable(),
-      kept,
+      ...replacement,
       /** The last time at which the backup has an earlier topic of that name; null if it has none. */
       earlierTopicMs: number.nullable(),
-      former,
+      /** What the registry needs before the topic can come from another cluster's backup: versions, and reserved IDs. */
+      schemas: z.object({
+        versions: z.array(z.looseObject({ subject: string, version: number, id: number, schema: string })),
+        highestIds: rows({ context: string, id: number }),
+      }),
+      /** Those of the named groups that had offsets. */
+      groups: strings,
     }),
-    needs: (input) => [...administers(), ...toCopy(input), ...input.replaces ? [toDelete(input.newName)] : []],
+    needs: (input) => [
+      ...administers(),
+      ...toCopy(input),
+      ...toCommit(input),
+      ...input.replaces ? [toDelete(input.newName)] : [],
+    ],
     isLong: true,
     changes: ({ validateOnly }) => !validateOnly,
     destroys: ({ newName, replaces, validateOnly }) => replaces && !validateOnly && replacementOf(newName),

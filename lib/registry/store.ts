@@ -176,6 +176,11 @@ export class SchemaStore {
     return typeof id === "number" ? this.#byId.of(id) : this.#byGuid.of(id);
   }
 
+  /** Returns the schemas of all contexts, also those whose content is erased. */
+  schemas(): StoredSchema[] {
+    return [...this.#byContext.values()].flatMap((byId) => [...byId.values()]);
+  }
+
   schemaAt(context: string, id: number): StoredSchema | undefined {
     return this.#byContext.get(context)?.get(id);
   }

@@ -33,6 +33,8 @@ export const STANDBY_FOLDER = ".standby@kaas";
 export const TAILS_FOLDER = ".tails@kaas";
 /** A ballast file is named by this prefix and its broker's node id; see `isolation/ballast.ts`. */
 export const BALLAST_PREFIX = ".ballast@";
+/** A file named by this prefix and a topic's id records a replacement; see `lib/cluster/topics/replacement_files.ts`. */
+export const REPLACEMENT_PREFIX = ".replacement@kaas-";
 /** Names the temporary entry that advances the timestamp of any folder on NFS; see `disk/nfs_timestamps.ts`. */
 export const TOUCH_NAME = "touch@kaas";
 /** Identifies an additional data folder. */

@@ -2,7 +2,9 @@
 
 import { type Copy, planCopy, planUndeletion } from "../../../lib/admin/operations/changes/recovery.ts";
 import { deletedTopicLines, listDeletedTopics } from "../../../lib/admin/operations/snapshots.ts";
+import { bringSchemas } from "../../../lib/admin/schemas/copy_registry.ts";
 import { UsageError } from "../../../lib/base/command_errors.ts";
+import type { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { parsePastTime } from "../../records/position.ts";
 import { type ConnectedOptions, printResult, withCluster } from "../cluster_options.ts";
@@ -21,6 +23,8 @@ interface CopyOptions extends RecoveryOptions {
   readonly backup?: string;
   readonly acceptDataLoss?: true;
 }
+
+const planWithSchemas = (client: ClusterClient, params: Copy) => planCopy(client, params, bringSchemas);
 
 export async function deleted(context: CommandContext, options: ConnectedOptions): Promise<void> {
   const all = await withCluster(context, options, listDeletedTopics);
@@ -43,7 +47,7 @@ export function undelete(
 }
 
 export function clone(context: CommandContext, topic: string, newName: string, options: CopyOptions): Promise<void> {
-  return perform(context, options, planCopy, { kind: "clone", topic, newName, ...sourceOf(context, options) });
+  return perform(context, options, planWithSchemas, { kind: "clone", topic, newName, ...sourceOf(context, options) });
 }
 
 export function restore(
@@ -57,7 +61,7 @@ export function restore(
   }
   const params = { kind: "restore", topic, newName: topic, isDryRun: !options.execute, ...source } as const;
   // Without --execute, the command has shown what would go.
-  return perform(context, { ...options, yes: true }, planCopy, params);
+  return perform(context, { ...options, yes: true }, planWithSchemas, params);
 }
 
 function sourceOf({ terminal }: CommandContext, options: CopyOptions): Pick<Copy, "from" | "timeMs" | "settings"> {
@@ -66,7 +70,7 @@ function sourceOf({ terminal }: CommandContext, options: CopyOptions): Pick<Copy
   return {
     from: from === undefined
       ? { snapshot, groups, acceptsLosses }
-      : { url: from === "backup" ? null : from, backup, acceptsLosses },
+      : { url: from === "backup" ? null : from, backup, groups, acceptsLosses },
     timeMs: toDatetime === undefined ? undefined : parsePastTime(terminal, "--to-datetime", toDatetime, Date.now()),
     settings: settingsOf(options),
   };

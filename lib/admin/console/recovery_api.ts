@@ -34,5 +34,7 @@ export interface RecoveryChanges {
     newName: string;
     settings?: Record<string, string>;
     acceptsLosses: boolean;
+    /** Whether to take the deleted topic that had the name before. */
+    isEarlier: boolean;
   };
 }

@@ -8,6 +8,8 @@
 
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
+import type { ClusterClient } from "../../network/client/cluster_client.ts";
+import type { Output } from "../../operations/table.ts";
 import { ignoreMissing, type RegisteredSchema, RegistryCode, RegistryError } from "../../registry/api.ts";
 import { isConfigField } from "../../registry/bodies.ts";
 import {
@@ -17,7 +19,7 @@ import {
   referencedSubject,
   splitSubject,
 } from "../../registry/subjects.ts";
-import { type RegistryClient, restPath } from "./client.ts";
+import { RegistryClient, restPath } from "./client.ts";
 
 const SUBJECTS_AT_ONCE = 4;
 
@@ -77,9 +79,7 @@ export async function copyRegistry({ from, to, context = "" }: CopyOptions): Pro
     const id = await highestId(source, own);
     // Reserve the IDs in both the original and the target context. A producer that is unaware of contexts keeps
     // registering in the default context, where a new ID could shadow an imported ID.
-    for (const one of new Set([scope, targetOf(scope)])) {
-      await to.call("PUT", restPath`/contexts/${splitSubject(one).context}/kaas/highest-id/${id}`);
-    }
+    for (const one of new Set([scope, targetOf(scope)])) await reserveIds(to, splitSubject(one).context, id);
   }
   for (const version of versions) {
     const copy = { ...version, subject: targetOf(version.subject) };
@@ -111,6 +111,21 @@ export async function copyRegistry({ from, to, context = "" }: CopyOptions): Pro
     );
   }
   return { subjects: subjects.size, versions: versions.length, notes };
+}
+
+/** Adds what a topic from another cluster's backup needs. */
+export async function bringSchemas(
+  client: ClusterClient,
+  { versions, highestIds }: Output<"RestoreTopic">["schemas"],
+): Promise<void> {
+  const to = RegistryClient.of(client);
+  for (const { context, id } of highestIds) await reserveIds(to, context, id);
+  await copyRegistry({ from: [...versions], to });
+}
+
+/** Keeps new schemas of a context from getting this ID, or a lower one. */
+async function reserveIds(registry: RegistryClient, context: string, id: number): Promise<void> {
+  await registry.call("PUT", restPath`/contexts/${context}/kaas/highest-id/${id}`);
 }
 
 /**

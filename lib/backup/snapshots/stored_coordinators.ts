@@ -55,6 +55,14 @@ export function latestOf(offsets: readonly GroupOffset[]): GroupOffset[] {
   return [...new Map(offsets.map((one) => [`${one.partition} ${one.groupId}`, one])).values()];
 }
 
+/**
+ * Fits a commit to a partition that has lost the records from `endOffset` on. Its metadata goes even if the offset stays:
+ * that may list later offsets as done, and they will be reused.
+ */
+export function cutBack(commit: GroupOffset, endOffset: number): GroupOffset {
+  return { ...commit, offset: commit.offset > endOffset ? endOffset : commit.offset, metadata: "" };
+}
+
 /** Reads the current entries of a journal without taking it over. @throws {DiskError} @throws {DamagedFileError} */
 export async function readJournal(disk: Disk, folder: string): Promise<Pick<Journal, "entries" | "get">> {
   const find = () => findJournalFiles({ disk, folder, epoch: Infinity }, false);

@@ -32,26 +32,38 @@ export async function readDivergedSchemas(
   dataFolder: string,
   schemaIds: Promotion["schemaIds"],
 ): Promise<DivergedSchemas> {
-  const journal = await readJournal(disk, `${dataFolder}/${SCHEMA_SHARDS}/0`);
-  const store = new SchemaStore(journal, new MemoryPool(Infinity));
-  await store.load();
+  const store = await readSchemas(disk, dataFolder);
   const all = store.subjects.flatMap((subject) => store.versionsOf(subject));
   const lacking = all.filter(({ schema: { context, id } }) =>
     !schemaIds[context]?.some(([first, last]) => first <= id && id <= last)
   );
-  const byKey = new Map(all.map((one) => [versionKey(one), one]));
-  const needed = new Set(lacking);
+  const needed = versionsWithReferences(store, lacking);
+  return { lacking: needed.slice(0, lacking.length), referenced: needed.slice(lacking.length) };
+}
+
+export async function readSchemas(disk: Disk, dataFolder: string): Promise<SchemaStore> {
+  const journal = await readJournal(disk, `${dataFolder}/${SCHEMA_SHARDS}/0`);
+  const store = new SchemaStore(journal, new MemoryPool(Infinity));
+  await store.load();
+  return store;
+}
+
+/** Returns these versions, followed by those that they refer to, directly or not. */
+export function versionsWithReferences(store: SchemaStore, versions: readonly StoredVersion[]): RegisteredSchema[] {
+  const byKey = new Map(
+    store.subjects.flatMap((subject) => store.versionsOf(subject)).map((one) => [versionKey(one), one]),
+  );
+  const needed = new Set(versions);
   // A set's iterator also visits what is added meanwhile.
   for (const { schema } of needed) {
     for (const used of schema.uses.flatMap((key) => byKey.get(key) ?? [])) needed.add(used);
   }
-  const registered = ({ subject, version, schema, isDeleted: deleted }: StoredVersion) => ({
+  return Array.from(needed, ({ subject, version, schema, isDeleted: deleted }) => ({
     subject,
     version,
     id: schema.id,
     guid: schema.guid,
     deleted,
     ...store.contentOf(schema),
-  });
-  return { lacking: lacking.map(registered), referenced: [...needed].slice(lacking.length).map(registered) };
+  }));
 }

@@ -195,7 +195,6 @@ export function brokerProblems(
     /** What a dedicated controller reports of itself. */
     readonly controllerProblems: readonly string[];
     readonly lostFiles: number;
-    readonly unreplacedTopics?: readonly string[] | undefined;
     readonly vanishedTopics?: readonly string[];
     readonly damaged: readonly PartitionDamage[];
     /** One line for each partition whose remote segments cannot be read, or that cannot be healed now. */
@@ -243,13 +242,6 @@ export function brokerProblems(
         repairAdvice(state.folders[0].path)
       }`,
   );
-  for (const name of state.unreplacedTopics ?? []) {
-    const topic = withDetails ? name : "TOPIC";
-    add(
-      "restore",
-      `a restore has deleted ${topic}, and not replaced it: run it again, or kaas topics undelete ${topic}`,
-    );
-  }
   const losses = damaged.flatMap((damage) => damageTexts(damage, state.folders[0].path));
   const named = withDetails ? losses.slice(0, LISTED_PARTITIONS) : [];
   for (const text of named) add("damage", text);

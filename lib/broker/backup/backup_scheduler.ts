@@ -37,14 +37,14 @@ export interface BackupSchedulerOptions extends Platform {
 }
 
 export interface BackupScheduler extends Component {
-  /** Returns null in a cluster that has never had a `backup.url`, and was not restored. */
+  /** Returns null in a cluster that has never had a URL to back up to or restore from, and was not restored. */
   backups(): Backups | null;
 }
 
 /** Creates the scheduler, and adds its metrics to `metricExport`. */
 export function backupScheduler(options: BackupSchedulerOptions): BackupScheduler {
   const { disk, clock, config, dataFolder, partitions, remote, healer, metricExport, create } = options;
-  const hasUrl = config.get("backup.url") !== null;
+  const hasUrl = config.get("backup.url") !== null || config.get("backup.restore.urls").length > 0;
   const timers: Timer[] = [];
   let isStopped = false;
   let loaded: Loaded | null = null;

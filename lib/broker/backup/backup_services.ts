@@ -18,7 +18,6 @@ import type { RemoteReader } from "../../storage/remote/remote_reader.ts";
 import type { FolderSpace } from "../../volume/isolation/folder_space.ts";
 import type { Platform } from "../../volume/platform.ts";
 import type { VolumeFormat } from "../../volume/state/format_version.ts";
-import type { TopicTraffic } from "../metrics/topic_traffic.ts";
 import type { PartitionStorage } from "../partitions/create_storage.ts";
 import type { Cluster } from "../partitions/leadership/cluster_view.ts";
 import type { RecordEraser } from "../partitions/maintenance/record_eraser.ts";
@@ -34,6 +33,7 @@ import { Snapshots } from "./snapshots/snapshots.ts";
 import { TopicCopies } from "./snapshots/topic_copies.ts";
 import { TopicHistory } from "./snapshots/topic_history.ts";
 import { TopicRecovery } from "./snapshots/topic_recovery.ts";
+import { TopicReplacements } from "./snapshots/topic_replacement.ts";
 
 /** How long a start waits for the erasures in the repository. Those that arrive later are applied then. */
 const LEARN_ERASURES_MS = 5000;
@@ -48,13 +48,12 @@ export interface BackupServicesOptions {
   readonly format: VolumeFormat;
   /** Snapshots and deleted topics give way when one of these folders runs short. */
   readonly spaces: readonly FolderSpace[];
-  readonly session: Session;
+  readonly session: Session & { readonly brokerEpoch: number };
   readonly cluster: Cluster;
   readonly topics: Topics;
   readonly topicStore: FolderTopicStore;
   readonly storage: PartitionStorage;
   readonly eraser: RecordEraser;
-  readonly traffic: TopicTraffic;
   readonly coordinators: JournalOwners;
   readonly stores: Stores;
   readonly remote: RemoteReader;
@@ -71,8 +70,6 @@ export interface BackupServices extends BackupScheduler {
   learnErasures(): Promise<void>;
   /** Returns the command that removes the manual snapshots in a data folder, if that is short of space. */
   snapshotRemedy(folder: string): string | undefined;
-  /** See `SnapshotMaintenance`. */
-  unreplacedTopics(): string[];
   /** Resolves with the reason when another site has taken over. */
   readonly demoted: Promise<string>;
 }
@@ -99,7 +96,6 @@ export function createBackupServices(platform: Platform, options: BackupServices
     session,
     topics,
     partitions,
-    traffic: options.traffic,
     coordinators,
     barrier,
     snapshotStore,
@@ -157,6 +153,7 @@ export function createBackupServices(platform: Platform, options: BackupServices
     transactions,
     connections: connections.requests,
   });
+  const replacements = new TopicReplacements({ ...platform, ...options, snapshots, coordinatorCalls });
   const recovery = new TopicRecovery({
     ...platform,
     config,
@@ -172,6 +169,7 @@ export function createBackupServices(platform: Platform, options: BackupServices
     copies,
     erasures,
     coordinatorCalls,
+    replacements,
     backups: () => scheduler.backups(),
   });
 
@@ -197,6 +195,7 @@ export function createBackupServices(platform: Platform, options: BackupServices
       snapshots,
       recovery,
       copies,
+      resources,
       connections: connections.increments,
     });
     const mover = new SegmentMover({ ...platform, config, dataFolder, session, topics, partitions, stores });
@@ -217,7 +216,7 @@ export function createBackupServices(platform: Platform, options: BackupServices
 
   metricExport.add(() => maintenance.metrics());
   const closeConnections = () => [connections.snapshots, connections.increments].forEach((one) => one.close());
-  const { start, stop } = inOrder(maintenance, { stop: closeConnections }, scheduler, demotion);
+  const { start, stop } = inOrder(maintenance, { stop: closeConnections }, scheduler, demotion, replacements);
   return {
     snapshots,
     recovery,
@@ -232,7 +231,6 @@ export function createBackupServices(platform: Platform, options: BackupServices
     },
     snapshotRemedy: (folder) =>
       spaces.some((space) => space.folder === folder && space.isShort) ? maintenance.remedyFor(folder) : undefined,
-    unreplacedTopics: () => maintenance.unreplacedTopics(),
     backups: scheduler.backups,
     demoted: demotion.ended,
     start,

@@ -33,6 +33,7 @@ import type { BrokerConfig } from "../../config/broker_config.ts";
 import type { InterBrokerConnections } from "../../network/client/broker_connections.ts";
 import type { Progress } from "../../operations/declaration.ts";
 import type { Output } from "../../operations/table.ts";
+import type { FolderResources } from "../../storage/log/resources.ts";
 import { ignoreLost } from "../../storage/remote/object_store.ts";
 import type { Platform } from "../../volume/platform.ts";
 import type { VolumeFormat } from "../../volume/state/format_version.ts";
@@ -51,7 +52,7 @@ import type { JournalOwners } from "./snapshots/cluster_cut.ts";
 import { isSettling, retryDuringFailover, unavailable } from "./snapshots/failures.ts";
 import { Snapshots } from "./snapshots/snapshots.ts";
 import type { TopicCopies } from "./snapshots/topic_copies.ts";
-import { TopicRecovery } from "./snapshots/topic_recovery.ts";
+import type { Supervision, TopicRecovery } from "./snapshots/topic_recovery.ts";
 import { StoreCheck } from "./store_check.ts";
 import { type RestoreOrder, TopicRestore, type TopicRestoreReport } from "./topic_restore.ts";
 
@@ -86,6 +87,7 @@ export interface BackupsOptions extends Platform {
   readonly snapshots: Snapshots;
   readonly recovery: TopicRecovery;
   readonly copies: TopicCopies;
+  readonly resources: FolderResources;
   /** The connections for the steps of incremental backups. */
   readonly connections: Pick<InterBrokerConnections, "call">;
 }
@@ -121,8 +123,7 @@ export class Backups {
 
   constructor(private readonly options: BackupsOptions) {
     const { disk, clock, random, logger, config, nodeId, clusterId, dataFolder, folders, session, cluster } = options;
-    const { topics, topicStore, clusterFiles, coordinators, changes, stores, snapshots, recovery, connections } =
-      options;
+    const { topics, topicStore, clusterFiles, coordinators, changes, stores, snapshots, connections } = options;
     const isBackupLeader = () => this.#isBackupLeader;
     this.#check = new StoreCheck(clock, () => this.#assess({ readBytes: SAMPLE_BYTES }, new SharedProgress()));
     this.participant = new IncrementParticipant({ random, config, session, coordinators, changes, stores });
@@ -179,21 +180,7 @@ export class Backups {
     });
     const tasks = this.#tasks = new BackupTasks({ clock, logger, isBackupLeader });
     this.#status = new BackupStatus({ clock, config, backupLeader, archiver, increments, tasks });
-    this.#topicRestore = new TopicRestore({
-      disk,
-      clock,
-      random,
-      config,
-      clusterId,
-      folders,
-      topics,
-      topicStore,
-      stores,
-      snapshots,
-      recovery,
-      copies: options.copies,
-      backupLeader,
-    });
+    this.#topicRestore = new TopicRestore({ ...options, backupLeader });
   }
 
   get #isBackupLeader(): boolean {
@@ -457,11 +444,11 @@ export class Backups {
   }
 
   /** See {@link TopicRestore.restore}. The incremental backups first catch up, unless an earlier state is wanted. */
-  async restoreTopic(params: RestoreOrder, progress?: Progress): Promise<TopicRestoreReport> {
+  async restoreTopic(params: RestoreOrder, call: Supervision): Promise<TopicRestoreReport> {
     // If they cannot, the report says how many records that costs.
     const isLatest = params.backup === null && params.timeMs < 0;
     if (isLatest) await finishesWithin(this.options.clock, CATCH_UP_MS, this.#archiveNow().catch(() => {}));
-    return await this.#reading.run(async () => this.#topicRestore.restore((await this.status()).url, params, progress));
+    return await this.#reading.run(async () => this.#topicRestore.restore((await this.status()).url, params, call));
   }
 
   async #archiveNow(): Promise<void> {

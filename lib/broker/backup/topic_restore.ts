@@ -9,34 +9,39 @@ import { REQUESTS_AT_ONCE } from "../../backup/repository/repository.ts";
 import { incrementCountOf, RestoreSource } from "../../backup/restore_source.ts";
 import type { RetentionReport } from "../../backup/restored_settings.ts";
 import { snapshotIdOf } from "../../backup/snapshots/snapshot_store.ts";
-import { readCoordinators } from "../../backup/snapshots/stored_coordinators.ts";
+import { cutBack, readCoordinators } from "../../backup/snapshots/stored_coordinators.ts";
 import type { Stores } from "../../backup/store_work.ts";
 import { requirePoint, RESTORE_SAMPLE_BYTES, SAMPLE_BYTES } from "../../backup/verdict.ts";
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
 import type { DataFolders } from "../../cluster/topics/data_folders.ts";
-import { definitionOf, type Topics } from "../../cluster/topics/topic_registry.ts";
+import type { TopicDefinition } from "../../cluster/topics/deleted_topics.ts";
+import { definitionOf } from "../../cluster/topics/topic_registry.ts";
 import type { FolderTopicStore } from "../../cluster/topics/topic_store.ts";
 import { storeUrl } from "../../config/backup_settings.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
-import type { Progress } from "../../operations/declaration.ts";
+import { isCompacted } from "../../config/topic_config.ts";
 import type { Order, Output } from "../../operations/table.ts";
+import type { FolderResources } from "../../storage/log/resources.ts";
+import { withUnservedLog } from "../../storage/unserved_log.ts";
 import { folderOf } from "../../volume/disk/atomic_replace.ts";
 import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import type { Platform } from "../../volume/platform.ts";
+import { ForeignSchemas } from "./foreign_schemas.ts";
 import type { Snapshots } from "./snapshots/snapshots.ts";
 import { keptBy, type TopicCopies } from "./snapshots/topic_copies.ts";
-import type { TopicRecovery } from "./snapshots/topic_recovery.ts";
+import type { Supervision, TopicRecovery } from "./snapshots/topic_recovery.ts";
 
 export type RestoreOrder = Order<"RestoreTopic">;
 export type TopicRestoreReport = Output<"RestoreTopic">;
 
-export interface TopicRestoreOptions extends Pick<Platform, "disk" | "clock" | "random"> {
+export interface TopicRestoreOptions extends Platform {
   readonly config: BrokerConfig;
   readonly clusterId: string;
+  readonly dataFolder: string;
   readonly folders: DataFolders;
-  readonly topics: Topics;
+  readonly resources: FolderResources;
   readonly topicStore: FolderTopicStore;
   readonly stores: Stores;
   readonly snapshots: Snapshots;
@@ -51,16 +56,17 @@ export class TopicRestore {
   constructor(private readonly options: TopicRestoreOptions) {}
 
   /**
-   * Makes a topic from a backup. Under its own name, the topic gets its groups' offsets too. Open transactions abort.
+   * Makes a topic from a backup. Under its own name, the topic gets all its groups' offsets too. Open transactions abort.
    * @param own the URL of the cluster's own repository
    */
-  async restore(own: string | null, params: RestoreOrder, progress?: Progress): Promise<TopicRestoreReport> {
-    const { disk, clock, random, clusterId, folders, topics, topicStore, stores, recovery, snapshots } = this.options;
+  async restore(own: string | null, params: RestoreOrder, supervision: Supervision): Promise<TopicRestoreReport> {
+    const { disk, clock, random, clusterId, folders, topicStore, stores, recovery, snapshots } = this.options;
     const found = await this.#assessTopic(own, params);
     const point = requirePoint(found, params.acceptsLosses || params.validateOnly);
     const { backup: { url, ...backup }, topics: [topic], takenMs, lacks, unreadBytes } = point;
     const { newName: name, configs } = params;
-    const replaces = params.replaces ? topics.get(name) : undefined;
+    const planned = recovery.retentionOf({ topic, configs });
+    const replaced = await recovery.inspect(params);
     const earlierTopicMs = await stores.earlierTopicMs(point);
     const report = (retention: RetentionReport, more: Partial<TopicRestoreReport> = {}): TopicRestoreReport => ({
       url,
@@ -74,51 +80,90 @@ export class TopicRestore {
       pinProblem: null,
       kept: [],
       earlierTopicMs,
-      former: null,
+      schemas: { versions: [], highestIds: [] },
+      groups: [],
+      replaced,
+      activeGroups: replaced?.activeGroups ?? [],
       ...more,
     });
-    const planned = await recovery.validate({ name, topic, configs, replaces });
-    if (params.validateOnly && !replaces) return report(planned);
-    await using writes = replaces && !params.validateOnly ? await snapshots.watchWrites(name) : undefined;
+    if (params.validateOnly && !replaced && url === own) return report(planned);
 
     // After a crash, this folder is removed like an unfinished snapshot.
     const scratch = snapshotIdOf(clock.wallMs(), random.uuid());
     await using _ = { [Symbol.asyncDispose]: () => snapshots.store.remove(scratch).catch(ignoreDiskError) };
-    const pinProblem = params.validateOnly || url === own ? null : await this.#pin(point.backup);
+    const root = snapshots.store.folderOf(scratch);
     const source = await RestoreSource.open({ disk, stores }, point);
-    await source.writeClusterFiles(snapshots.store.folderOf(scratch));
-    const { committing, offsets: stored } = await readCoordinators(disk, snapshots.store.folderOf(scratch), topic);
-    const present = replaces ? await this.options.copies.liveLogs(definitionOf(replaces)) : [];
+    await source.writeClusterFiles(root);
+    const foreign = url === own ? null : await ForeignSchemas.read(disk, root, this.options.dataFolder);
+    const schemas = foreign?.lacking(topic.name, name) ?? { versions: [], highestIds: [] };
+    const { committing, offsets: stored } = await readCoordinators(disk, root, topic);
+    const present = replaced ? await this.options.copies.historiesOf(definitionOf(replaced.topic)) : [];
     const kept = await mapLimited(
       [...present.slice(0, topic.partitionCount).entries()],
       REQUESTS_AT_ONCE,
-      async ([index, { history }]) => keptBy(await source.describePartition(topic, index, committing), history),
+      async ([index, history]) => keptBy(await source.describePartition(topic, index, committing), history),
     );
-    if (params.validateOnly) return report(planned, { kept });
+    if (params.validateOnly) return report(planned, { kept, schemas });
+    if (schemas.versions.length + schemas.highestIds.length > 0) {
+      throw new CommandFailure(`the registry lacks schemas of the backup, which ${topic.name} may need; try again`);
+    }
+    if (foreign?.mayClash) await this.#checkRecords(foreign, source, topic, root, supervision);
 
-    const offsets = stored.map((one) => {
-      const endOffset = source.endOfOlder(topic.name, one.partition);
-      return one.offset > endOffset ? { ...one, offset: endOffset } : one;
-    });
-    const groups = name === topic.name ? undefined : [];
-    if (replaces) await snapshots.take({ kind: "restore", topics: [name], progress });
-    const { retention, former } = await recovery.install({
+    const pinProblem = url === own ? null : await this.#pin(point.backup);
+    const groups = name === topic.name ? undefined : params.groups;
+    const offsets = stored.filter(({ groupId }) => groups?.includes(groupId) ?? true)
+      .map((one) => {
+        const endOffset = source.endOfOlder(topic.name, one.partition);
+        return endOffset < Infinity ? cutBack(one, endOffset) : one;
+      });
+    const copied = new Set(offsets.map(({ groupId }) => groupId));
+    if (replaced && !replaced.extents.includes(null)) {
+      await snapshots.take({ kind: "restore", topics: [name], ...supervision });
+    }
+    const { retention } = await recovery.install({
       name,
       topic,
-      source: { topic, isClone: name !== topic.name, root: snapshots.store.folderOf(scratch) },
+      source: { topic, isClone: name !== topic.name, root },
       configs,
-      replaces,
-      writes,
-      progress,
-      offsets: name === topic.name ? offsets : [],
+      replaced,
+      ...supervision,
+      offsets,
       folders: await folders.choose(topic.partitionCount),
-      write: (index, folder, ending) => source.writePartition(topic, index, folder, { ...ending, committing, groups }),
+      async write(index, folder, ending) {
+        const sharing = await source.writePartition(topic, index, folder, { ...ending, committing, groups });
+        for (const groupId of sharing) copied.add(groupId);
+        return sharing;
+      },
       async afterCommit() {
         // Backups keep a vanished topic so that it can be restored. That is done, so record the old topic as deleted.
         if (lacks.gaps.some(({ cause }) => cause === "vanished")) await topicStore.deletion.recordDeletion(topic);
       },
     });
-    return report(retention, { pinProblem, kept, former });
+    return report(retention, { pinProblem, kept, groups: params.groups.filter((one) => copied.has(one)) });
+  }
+
+  /** Reads the records from the object store, through scratch logs in `root`. */
+  async #checkRecords(
+    foreign: ForeignSchemas,
+    source: RestoreSource,
+    topic: TopicDefinition,
+    root: string,
+    { progress }: Supervision,
+  ): Promise<void> {
+    const { disk, clock, config } = this.options;
+    const detachment = {
+      committing: new Set<number>(),
+      epochAfter: (epoch: number) => epoch + 1,
+      nowMs: clock.wallMs(),
+    };
+    const compacts = isCompacted(topic.config, config);
+    for (let index = 0; index < topic.partitionCount; index++) {
+      progress?.(`checking the schema IDs in partition ${index + 1} of ${topic.partitionCount}`);
+      const folder = `${root}/${topic.topicId}/${index}`;
+      await disk.makeFolder(folder);
+      await source.writePartition(topic, index, folder, detachment);
+      await withUnservedLog(this.options, folder, (log) => foreign.requireNoClashIn(topic.name, log), { compacts });
+    }
   }
 
   /** Keeps another cluster's backup from expiring. Resolves to why that has failed, or to null. */

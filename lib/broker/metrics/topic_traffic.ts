@@ -37,8 +37,6 @@ class Traffic {
   failedFetchRequests = 0;
   /** The partitions that are in use, by index. */
   readonly flows = new Map<number, Flow>();
-  /** Until this monotonic time, producers have to retry, because a restore is replacing the topic. */
-  pausedUntilMs = 0;
 
   constructor(readonly labels: Labels) {}
 

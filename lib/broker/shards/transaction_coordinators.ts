@@ -50,6 +50,7 @@ function coordinatorOptions(options: TransactionCoordinatorsOptions): Omit<Trans
       newProducerId: () => newProducerId(producerIds, logger),
       writeMarkers: reachingDeletedTopics(options),
       topicIdOf: (topic) => topics.get(topic)?.topicId,
+      isSealed: (topic) => topics.get(topic)?.isSealed === true,
     },
     settings: () => ({
       maxTimeoutMs: config.get("transaction.max.timeout.ms"),

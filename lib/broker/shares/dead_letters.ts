@@ -94,6 +94,7 @@ export class DeadLetters {
     });
     const prepared = await batchThread.run("prepare", [request.batch, prepareParams]);
     if (prepared.kind === "refused") return prepared;
+    if (this.context.topics.getById(topic.topicId)?.isSealed) return { errorCode: ErrorCode.NOT_LEADER_OR_FOLLOWER };
     const noRoom = partition.space?.admit(prepared.batch.length);
     if (noRoom) return { errorCode: ErrorCode.KAFKA_STORAGE_ERROR, message: noRoom };
     const appended = log.append(prepared.batch, clock.wallMs());

@@ -6,6 +6,7 @@
  *     DATA/<topic>/.config.json       the topic's overrides; may be missing unless "hasConfig"
  *     DATA/<topic>/.*.json.copy       copies of those two
  *     DATA/<topic>/.deleting          the topic is deleted, but open files keep its folder from being renamed
+ *     DATA/<topic>/.sealed-<uuid>     the topic is being replaced; see `replacement_files.ts`
  *     DATA/<topic>/<n>/               partition n
  *     DATA/.deleted/<topic>-<uuid>/   a deleted topic; see `deleted_topics.ts`
  *     DATA/.deleted/.new-<uuid>/      a topic or partitions that are being created
@@ -42,6 +43,7 @@ export interface StoredTopic {
   readonly config?: StoredConfig | null;
   /** Whether the topic's `.config.json` was ever written. */
   readonly hasConfig?: boolean | undefined;
+  readonly isSealed?: boolean | undefined;
   /** The topic's partition indexes, ascending. */
   readonly partitions: readonly number[];
 }
@@ -103,6 +105,10 @@ export function isTopicFolderName(name: string): boolean {
   return name !== DELETED_FOLDER && name !== CLUSTER_FOLDER && !isInternalTopic(name) && TOPIC_NAME.test(name);
 }
 
+export function stagingFolder(dataFolder: string, id: string): string {
+  return `${dataFolder}/${DELETED_FOLDER}/${NEW_PREFIX}${id}`;
+}
+
 export function lockKey(name: string): string {
   return `topic ${collisionKey(name).toLowerCase()}`;
 }
@@ -147,7 +153,7 @@ export function topicFiles(
 
 /** Makes a topic's folder, which has its id from the start. Sync the data folder afterwards. @throws {DiskError} */
 export async function makeTopicFolder(disk: Disk, dataFolder: string, { name, topicId }: TopicIdentity): Promise<void> {
-  const staging = `${dataFolder}/${DELETED_FOLDER}/${NEW_PREFIX}${topicId}`;
+  const staging = stagingFolder(dataFolder, topicId);
   await disk.makeFolder(staging);
   await writeTopicFiles(disk, staging, { topicId });
   await disk.rename(staging, `${dataFolder}/${name}`);

@@ -12,6 +12,7 @@ import { Fence, LEADER_ROLE } from "../../volume/fence.ts";
 import { DELETED_FOLDER } from "../../volume/layout.ts";
 import type { DataFolders } from "./data_folders.ts";
 import { deletedFolderName, type DeletedTopics } from "./deleted_topics.ts";
+import type { ReplacementFiles } from "./replacement_files.ts";
 import { idFile, NEW_PREFIX, PARTITION_NAME, partitionsOf, SCANNED_AT_ONCE, UUID_LENGTH } from "./topic_files.ts";
 
 /** An unfinished topic or a tombstone is removed after this long. Allows for clock skew. */
@@ -24,6 +25,7 @@ export interface TopicLeftoversOptions {
   readonly dataFolder: string;
   readonly folders: DataFolders | undefined;
   readonly deleted: DeletedTopics;
+  readonly replacements: ReplacementFiles;
 }
 
 export class TopicLeftovers {
@@ -54,8 +56,13 @@ export class TopicLeftovers {
       const path = `${deleted}/${name}`;
       if (!isFolder) await this.remove(path);
       else if (!name.startsWith(NEW_PREFIX)) await this.removeTopic(path);
-      else if (await this.isAbandoned(path)) await this.discard(path);
+      else if (await this.isAbandoned(path) && !await this.#isAwaited(name)) await this.discard(path);
     }
+  }
+
+  /** A replacement needs its new topic however long the brokers were down, since the former one may be gone. */
+  #isAwaited(staging: string): Promise<boolean> {
+    return this.options.replacements.read(staging.slice(-UUID_LENGTH)).then(Boolean, () => true);
   }
 
   /**

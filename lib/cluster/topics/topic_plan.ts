@@ -47,10 +47,12 @@ export interface TopicPlan {
   readonly lifeId?: string | undefined;
   /** For a topic that does not begin empty. */
   readonly content?: TopicContent & {
-    /** The id of a topic of that name, which is deleted in the same change, so that no client creates it in between. */
-    readonly replaces?: string | undefined;
     /** Called when all is written. If it throws, the topic is not created. */
     beforeCommit(topicId: string): Promise<void>;
+    /** The same under the change lock. */
+    requireConditions?(): void;
+    /** Takes charge of the staged topic, if that is to take the place of a live one. */
+    readonly replace?: ((topicId: string) => Promise<unknown>) | undefined;
   };
 }
 

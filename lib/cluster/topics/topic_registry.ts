@@ -39,6 +39,7 @@ import {
 import { GROUP_SHARD_COUNT } from "../membership/shard_layout.ts";
 import { REPLACED, type TopicDefinition } from "./deleted_topics.ts";
 import { warnIfOversized } from "./oversized_limits.ts";
+import type { Replacement } from "./replacement_files.ts";
 import type { StoredConfig, StoredTopic, TopicIdentity } from "./topic_files.ts";
 import { collisionKey, OFFSETS_TOPIC, topicNameProblem, unknownTopic } from "./topic_name.ts";
 import { type ManualLeaders, MAX_PARTITIONS_PER_REQUEST, nameTaken, type TopicPlan } from "./topic_plan.ts";
@@ -66,6 +67,8 @@ export interface Topic {
   /** For these two, see {@link StoredTopic}. */
   readonly origins?: readonly string[] | undefined;
   readonly lifeId?: string | undefined;
+  /** Whether the topic is being replaced, and takes no records meanwhile. */
+  readonly isSealed?: boolean | undefined;
   readonly overrides: TopicOverrides;
   /** The values in effect: overrides over the broker's defaults. */
   readonly settings: TopicSettingValues;
@@ -89,6 +92,8 @@ export interface TopicListener {
   topicConfigured?(topic: Topic): void;
   /** The topic's overrides changed here, a failed change may have taken effect, or a late reload found a change. */
   topicAltered?(name: string): void;
+  /** The topic's seal was set or lifted here. Resolves when any broker that begins to lead the topic would know. */
+  sealChanged?(name: string): Promise<void>;
 }
 
 export interface TopicsOptions {
@@ -262,7 +267,8 @@ export class Topics {
       const present = this.#byName.get(stored.name);
       const isCurrent = present?.topicId === stored.topicId && stored.config !== null &&
         !this.#lostConfigs.has(stored.topicId) &&
-        stateOf(present) === stateOf({ ...this.#layoutOf(stored), ...overridesFromJson(stored.config ?? {}) });
+        stateOf(present) ===
+          stateOf({ ...stored, ...this.#layoutOf(stored), ...overridesFromJson(stored.config ?? {}) });
       if (isCurrent) outdated.delete(stored.name);
       else outdated.add(stored.name);
     }
@@ -473,16 +479,17 @@ export class Topics {
     const partitions = range(0, partitionCount);
     const topicId = this.#options.formerTopicId?.(name) ?? this.newId();
     const stored = { name, topicId, replicationFactor, origins, lifeId, config, partitions };
-    const publishOnce = (publish: (fence: ChangeFence) => Promise<void>) =>
-      this.#exclusively(name, leftMs(), async (fence) => {
-        if (content?.replaces !== undefined) {
-          await this.#reloadLocked(fence, name);
-          const present = this.#byId.get(content.replaces);
-          if (present !== undefined) await this.#delete(fence, present, REPLACED);
-          if (present !== undefined && this.#options.store.deletion.isDeleting(name)) return "still open";
-        }
+    const commit = async (publish: (fence: ChangeFence) => Promise<void>, keep: () => void) => {
+      if (content) await content.beforeCommit(topicId);
+      if (content?.replace) {
+        keep();
+        await content.replace(topicId);
+        return this.#byId.get(topicId) ?? unknownTopic(name);
+      }
+      return await this.#exclusively(name, leftMs(), async (fence) => {
         const taken = await this.#refusalIfTaken(fence, name);
         if (taken !== null) return taken;
+        content?.requireConditions?.();
         await publish(fence);
         // Compute the settings only now: the broker's defaults may have changed during the write.
         const topic = this.#snapshotOf(stored, partitionCount, content?.overrides() ?? overrides);
@@ -490,16 +497,40 @@ export class Topics {
         if (content === undefined) this.#created.add(topic);
         return topic;
       });
-    const commit = async (publish: (fence: ChangeFence) => Promise<void>) => {
-      if (content) await content.beforeCommit(stored.topicId);
-      for (;;) {
-        const outcome = await publishOnce(publish);
-        if (outcome !== "still open") return outcome;
-        await this.#notify((listener) => listener.nameFreed?.(name, leftMs()));
-        await this.#options.store.deletion.finishDeletion(name, leftMs());
-      }
     };
     return await this.#options.store.staging.stageTopic(stored, commit, content);
+  }
+
+  /** Rereads a topic whose seal this process has set or lifted, and tells the other brokers. @throws {DiskError} */
+  async announceSeal(name: string): Promise<void> {
+    await this.reload(name);
+    await this.#notify((listener) => listener.sealChanged?.(name));
+  }
+
+  /**
+   * Publishes the new topic of a replacement, if that is still staged. Both renames are one change, so that clients rarely
+   * find the name unused.
+   * @param beforeDeletion if given, the former topic is deleted first, unless this throws @throws {DiskError}
+   */
+  async swap(replacement: Replacement, beforeDeletion?: () => void): Promise<void> {
+    const { store } = this.#options;
+    const { name, topicId, formerId } = replacement;
+    const isOpenElsewhere = await this.#locked(name, DEFAULT_CHANGE_TIMEOUT_MS, async (fence) => {
+      if (!await store.replacements.isStaged(replacement)) return false;
+      beforeDeletion?.();
+      if (beforeDeletion) await this.#delete(fence, this.#byId.get(formerId)!, REPLACED);
+      if (store.deletion.isDeleting(name)) return true;
+      await store.staging.publishKept(fence, replacement);
+      await this.#reloadLocked(fence, name);
+      return false;
+    });
+    if (isOpenElsewhere) {
+      await this.#notify((listener) => listener.nameFreed?.(name, DEFAULT_CHANGE_TIMEOUT_MS));
+      await store.deletion.finishDeletion(name);
+      return await this.swap(replacement);
+    }
+    const topic = this.#byId.get(topicId);
+    if (topic && !beforeDeletion) await this.#notify((listener) => listener.partitionsAdded?.(topic, 0, new Map()));
   }
 
   /** Checks a new topic's name against the volume, and rereads the topics with colliding names. */
@@ -514,6 +545,9 @@ export class Topics {
       ? entries.filter((entry) => entry.name.length === name.length && collisionKey(entry.name) === key)
       : [];
     for (const entry of alike) if (entry.name !== name) await this.#reloadLocked(fence, entry.name);
+    if (await this.#options.store.replacements.reserves(fence, name)) {
+      return refuse(ErrorCode.TOPIC_ALREADY_EXISTS, `topic ${name} is being replaced by a restore or undelete`);
+    }
     return nameTaken(name, this.namesLike(key)) ??
       (isTaken ? folderTaken(name, entries.map((entry) => entry.name)) : null);
   }
@@ -678,9 +712,9 @@ export class Topics {
   }
 
   #snapshotOf(
-    { name, topicId, replicationFactor = 1, origins, lifeId }: Pick<
+    { name, topicId, replicationFactor = 1, origins, lifeId, isSealed }: Omit<
       Topic,
-      "name" | "topicId" | "replicationFactor" | "origins" | "lifeId"
+      "partitionCount" | "overrides" | "settings"
     >,
     partitionCount: number,
     overrides: TopicOverrides,
@@ -689,7 +723,7 @@ export class Topics {
     const settings = overrides.size > 0
       ? effectiveSettings(overrides, config)
       : this.#defaults ??= effectiveSettings(overrides, config);
-    const past = { ...origins && { origins }, ...lifeId && { lifeId } };
+    const past = { ...origins && { origins }, ...lifeId && { lifeId }, ...isSealed && { isSealed } };
     return { name, topicId, partitionCount, replicationFactor, ...past, overrides, settings };
   }
 
@@ -758,9 +792,11 @@ export function definitionOf(
   };
 }
 
-/** Returns a text that differs whenever a topic's partition count or overrides do. */
-export function stateOf({ partitionCount, overrides }: Pick<Topic, "partitionCount" | "overrides">): string {
-  return `${partitionCount} ${[...overrides].join(" ")}`;
+/** Returns a text that differs whenever a topic's partition count, overrides or seal do. */
+export function stateOf(
+  { partitionCount, overrides, isSealed }: Pick<Topic, "partitionCount" | "overrides" | "isSealed">,
+): string {
+  return `${partitionCount} ${[...overrides].join(" ")}${isSealed ? " sealed" : ""}`;
 }
 
 /** Refuses a name whose path already exists on the volume. `present` are the names in the data folder. */

@@ -11,11 +11,10 @@ import { writeSynced } from "../../volume/disk/atomic_replace.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
 import { isDoubtfulName, unfitNames } from "../../volume/disk/unfit_names.ts";
-import { DELETED_FOLDER } from "../../volume/layout.ts";
 import type { ChangeFence } from "../../volume/state/change_lock.ts";
 import type { DataFolders } from "./data_folders.ts";
 import { deletedFolderName } from "./deleted_topics.ts";
-import { NEW_PREFIX, type StoredTopic, topicFiles, type TopicIdentity } from "./topic_files.ts";
+import { NEW_PREFIX, stagingFolder, type StoredTopic, topicFiles, type TopicIdentity } from "./topic_files.ts";
 import type { TopicLeftovers } from "./topic_leftovers.ts";
 
 const FILLED_AT_ONCE = 8;
@@ -58,17 +57,18 @@ export class TopicStaging {
     if (!isDoubtfulName(name)) return true;
     const { disk, dataFolder, random } = this.options;
     const topicId = random.uuid();
-    const scratch = `${dataFolder}/${DELETED_FOLDER}/${NEW_PREFIX}${topicId}`;
+    const scratch = stagingFolder(dataFolder, topicId);
     return (await unfitNames(disk, scratch, [name, deletedFolderName({ name, topicId })])).length === 0;
   }
 
   /**
    * Prepares a topic under a temporary name, and calls `commit`, which may publish it. A crash before that leaves a
-   * folder for the sweep. `publish` renames the folder and syncs its name. See the store's `isTaken`.
+   * folder for the sweep. `publish` renames the folder and syncs its name. See the store's `isTaken`. After `keep`, the
+   * folder is the caller's, for {@link publishKept}.
    */
   stageTopic<T>(
     topic: StoredTopic,
-    commit: (publish: (fence: ChangeFence) => Promise<void>) => Promise<T>,
+    commit: (publish: (fence: ChangeFence) => Promise<void>, keep: () => void) => Promise<T>,
     content?: TopicContent,
   ): Promise<T> {
     const { disk, dataFolder } = this.options;
@@ -85,8 +85,16 @@ export class TopicStaging {
         await fence.rename(staging, `${dataFolder}/${name}`, topicId);
         onMoved();
         await this.options.syncFolder(dataFolder);
-      });
+      }, onMoved);
     });
+  }
+
+  /** Publishes a topic whose folder was kept. After a crash halfway, that folder is back in its place. */
+  async publishKept(fence: ChangeFence, { name, topicId }: TopicIdentity): Promise<void> {
+    const { dataFolder, leftovers } = this.options;
+    await settleAll([leftovers.deposeFormerLeaders(name), fence.syncClaim()]);
+    await fence.rename(stagingFolder(dataFolder, topicId), `${dataFolder}/${name}`, NEW_PREFIX + topicId);
+    await this.options.syncFolder(dataFolder);
   }
 
   /**
@@ -115,7 +123,7 @@ export class TopicStaging {
   /** Runs `work` with a new folder, which is removed afterwards unless `work` reports that it has moved it. */
   async #inStagingFolder<T>(id: string, work: (staging: string, onMoved: () => void) => Promise<T>): Promise<T> {
     const { disk, dataFolder } = this.options;
-    const staging = `${dataFolder}/${DELETED_FOLDER}/${NEW_PREFIX}${id}`;
+    const staging = stagingFolder(dataFolder, id);
     // Fail if the data folder is gone; the next call would recreate it.
     await this.#stats.run(dataFolder);
     let isMoved = false;

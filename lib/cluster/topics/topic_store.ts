@@ -26,6 +26,7 @@ import { restoreCopies } from "../../volume/state/state_file.ts";
 import { hasCluster } from "../membership/cluster_id.ts";
 import { type DataFolders, LOCATION } from "./data_folders.ts";
 import { DeletedTopics, type DeletedTopicsOptions } from "./deleted_topics.ts";
+import { ReplacementFiles } from "./replacement_files.ts";
 import { TopicDeletion } from "./topic_deletion.ts";
 import {
   assignedCounts,
@@ -60,6 +61,7 @@ export class FolderTopicStore {
   readonly deletion: TopicDeletion;
   readonly deleted: DeletedTopics;
   readonly leftovers: TopicLeftovers;
+  readonly replacements: ReplacementFiles;
   readonly vanished: VanishedTopics;
   readonly #options: TopicStoreOptions;
   /** Coalesced, because many topics may be created or deleted at once, and many partitions of one topic opened. */
@@ -76,7 +78,8 @@ export class FolderTopicStore {
     const { disk, clock, random, logger, dataFolder, folders } = options;
     this.#options = options;
     const deleted = this.deleted = new DeletedTopics(options);
-    const leftovers = this.leftovers = new TopicLeftovers({ disk, clock, logger, dataFolder, folders, deleted });
+    const replacements = this.replacements = new ReplacementFiles(disk, dataFolder);
+    const leftovers = this.leftovers = new TopicLeftovers({ ...options, deleted, replacements });
     this.vanished = new VanishedTopics({ disk, logger, dataFolder });
     const syncFolder = (folder: string) => this.#syncs.run(folder);
     const folderOf = (topic: TopicIdentity) => this.#folderOf(topic);
@@ -250,10 +253,11 @@ export class FolderTopicStore {
         this.deletion.noteMarker(name);
         return null;
       }
-      const partitions = partitionsOf(entries);
+      const seal = await this.replacements.isSealed(entries) && { isSealed: true };
+      const topic = { name, ...id.value, ...seal, partitions: partitionsOf(entries) };
       const content = entries.some(isConfig) ? await configFile(disk, folder).read() : { kind: "missing" as const };
-      if (content.kind === "missing") return { name, ...id.value, partitions };
-      return { name, ...id.value, config: content.kind === "damaged" ? null : content.value, partitions };
+      if (content.kind === "missing") return topic;
+      return { ...topic, config: content.kind === "damaged" ? null : content.value };
     } catch (error) {
       if (error instanceof DiskError && error.kind === "not-found") return null;
       return await this.#nullIfForeign(name, error);

@@ -47,7 +47,7 @@ export function changesAfterRestore(
   return [...removals, ...offsetChanges];
 }
 
-/** Returns the entries that move committed offsets back to the ends of their logs. @throws {MalformedFrame} */
+/** Returns the entries that fit commits to logs which have lost their newest records. @throws {MalformedFrame} */
 export function offsetsMovedBack(
   entries: readonly JournalEntry[],
   endOf: (topic: string, partition: number) => number,
@@ -56,7 +56,9 @@ export function offsetsMovedBack(
     if (stored?.kind !== "offset") return [];
     const { groupId, topic, partition } = stored;
     const offset = endOf(topic, partition);
-    if (stored.offset.offset <= offset) return [];
-    return offsetEntry(groupId, topic, partition, { ...stored.offset, offset, leaderEpoch: -1 });
+    if (offset === Infinity) return [];
+    const moved = stored.offset.offset > offset && { offset, leaderEpoch: -1 };
+    // The metadata of any commit may list later offsets as done, and those will be reused.
+    return offsetEntry(groupId, topic, partition, { ...stored.offset, ...moved, metadata: "" });
   });
 }

@@ -65,6 +65,8 @@ export interface TransactionEnvironment {
   ): Promise<ErrorCode[]>;
   /** Returns the ID of the topic that has this name now. */
   topicIdOf(topic: string): string | undefined;
+  /** Returns whether the topic is being replaced. Producers that add it must retry. */
+  isSealed(topic: string): boolean;
 }
 
 /** Selects the transactions that include a topic of some name. */
@@ -72,8 +74,6 @@ export interface TopicAbort {
   readonly topic: string;
   /** Transactions that the topic has joined under this ID continue. */
   readonly sparedTopicId: string;
-  /** For this long, or until the next abort for the topic, producers that add the topic must retry. */
-  readonly pauseMs: number;
 }
 
 export interface TransactionCoordinatorOptions {
@@ -130,8 +130,6 @@ export class TransactionCoordinator {
   /** The ids with a transaction or a save in flight. All others are in `#idle`. */
   readonly #entries = new Map<string, TransactionEntry>();
   readonly #idle: IdleIds;
-  /** Until when a topic joins no transaction, in monotonic ms. */
-  readonly #pausedUntilMs = new Map<string, number>();
   readonly #memory: StateMemory;
   readonly #stopping = new AbortController();
   #journal: Journal | null = null;
@@ -214,8 +212,8 @@ export class TransactionCoordinator {
     const entry = this.#entryOf(transactionalId);
     const refusal = this.#refusalFor(transactionalId, entry);
     if (refusal !== ErrorCode.NONE || entry === undefined) return refusal;
-    if (participants.some(({ topic }) => this.#isPaused(topic))) return ErrorCode.CONCURRENT_TRANSACTIONS;
     const { clock, environment } = this.#options;
+    if (participants.some(({ topic }) => environment.isSealed(topic))) return ErrorCode.CONCURRENT_TRANSACTIONS;
     const { transaction } = entry;
     const added = participants.filter(({ topic, partition }) => !transaction.partitions.get(topic)?.has(partition));
     if (!this.#memory.admits(entry, added.length * PARTITION_BYTES)) return ErrorCode.COORDINATOR_NOT_AVAILABLE;
@@ -235,10 +233,8 @@ export class TransactionCoordinator {
    * Aborts the selected transactions that are ongoing, as a timeout does. Resolves with NONE once that is durable, or with
    * CONCURRENT_TRANSACTIONS while a decided commit has yet to reach the topic.
    */
-  async abortIn({ topic, sparedTopicId, pauseMs }: TopicAbort): Promise<ErrorCode> {
+  async abortIn({ topic, sparedTopicId }: TopicAbort): Promise<ErrorCode> {
     if (this.availability !== ErrorCode.NONE) return this.availability;
-    if (pauseMs > 0) this.#pausedUntilMs.set(topic, this.#options.clock.monotonicMs() + pauseMs);
-    else this.#pausedUntilMs.delete(topic);
     const selected = [...this.#entries.values()].filter(({ transaction }) =>
       transaction.partitions.has(topic) && transaction.topicIds.get(topic) !== sparedTopicId
     );
@@ -254,11 +250,6 @@ export class TransactionCoordinator {
   abort(transactionalId: string): void {
     const entry = this.#entries.get(transactionalId);
     if (this.availability === ErrorCode.NONE && entry?.transaction.state === "Ongoing") this.#fence(entry);
-  }
-
-  #isPaused(topic: string): boolean {
-    const untilMs = this.#pausedUntilMs.get(topic);
-    return untilMs !== undefined && this.#options.clock.monotonicMs() < untilMs;
   }
 
   /** Returns NONE if the transaction may write to these partitions now, or else the error. */

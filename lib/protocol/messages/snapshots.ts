@@ -37,10 +37,10 @@ export const snapshotStepRequest = request(918, "SnapshotStep", {
   rolls: bool().default(false),
   /** Whether a partition that cannot be saved is left out. */
   skipsOffline: bool().default(true),
-  /** These two are for the step `heal`. */
+  /** These two are for the step `heal`. For `measure` and `sealed`, `suspects` are the confirmed end offsets. */
   suspects: array(struct({ topic: string(), partition: int32(), offset: int64() })).default([]),
   acceptsLosses: bool().default(false),
-  /** For the step `cut`: a `CutWindow`, or 0 to hold until the step `release`. For `pause`, `untilMs` is a duration. */
+  /** For the step `cut`: a `CutWindow`, or 0 to hold until the step `release`. */
   fromMs: float64().default(0),
   untilMs: float64().default(0),
   /** For the step `save`: the keys of the partitions to leave out. */
@@ -132,6 +132,7 @@ export const abortTransactionsRequest = request(929, "AbortTransactions", {
   shard: int32(),
   topic: string(),
   sparedTopicId: uuid(),
+  /** Has no effect. */
   pauseMs: int32(),
 });
 export const abortTransactionsResponse = response(929, "AbortTransactions", {});

@@ -14,7 +14,6 @@ import { ZERO_UUID } from "../../../lib/protocol/schema.ts";
 import { DiskError } from "../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { assertRefused } from "../../support/backup/support.ts";
-import { withSimulatedBroker } from "../../support/brokers/simulated_broker.ts";
 import { steadyClock } from "../../support/brokers/steady_clock.ts";
 import { batchOf, WireBroker } from "../../support/brokers/wire_broker.ts";
 import { committedValues } from "../../support/clients/committed_values.ts";
@@ -155,7 +154,7 @@ for (const protocol of [1, 2] as const) {
       const commands of [
         ["topics delete t --yes", "topics undelete t"],
         ["topics restore t --snapshot s --execute"],
-        ["topics undelete t --replace"],
+        ["topics undelete t --replace --yes"],
         ["topics delete t --yes --purge", "topics restore t --from backup --execute"],
         ["topics delete t --yes", "topics undelete t --as other"],
       ]
@@ -228,21 +227,6 @@ Deno.test("A producer's first batch in a cloned topic is not deduplicated agains
   assert.ok(await commits(client));
   assert.equal(await site.valuesOf("c"), "clone");
 });
-
-Deno.test("AddPartitionsToTxn returns CONCURRENT_TRANSACTIONS until a topic's replacement ends or times out", () =>
-  withSimulatedBroker(async ({ broker }, { pass }) => {
-    const coordinator = broker.transactions.of("id");
-    const producer = await coordinator.init("id", { expected: null, timeoutMs: 60_000 });
-    const add = () => coordinator.add("id", producer, [{ topic: "t", partition: 0 }]);
-    const pause = (pauseMs: number) =>
-      coordinator.abortIn({ topic: "t", sparedTopicId: broker.topics.get("t")!.topicId, pauseMs });
-    for (const end of [() => pause(0), () => pass(1000)]) {
-      await pause(1000);
-      assert.equal(await add(), ErrorCode.CONCURRENT_TRANSACTIONS);
-      await end();
-      assert.equal(await add(), ErrorCode.NONE);
-    }
-  }));
 
 Deno.test("Fetch lists aborted transactions in the order of their first offsets", async () => {
   await using site = await Site.open("t");

@@ -20,6 +20,7 @@ const WEIGHTS = {
   rewind: 1,
   crash: 1,
   crashWhileErasing: 1,
+  crashWhileReplacing: 3,
   switchBackups: 1,
   follow: 1,
   promote: 1,

@@ -12,6 +12,7 @@ import { Snapshots } from "../../../lib/broker/backup/snapshots/snapshots.ts";
 import { TopicCopies } from "../../../lib/broker/backup/snapshots/topic_copies.ts";
 import { TopicHistory } from "../../../lib/broker/backup/snapshots/topic_history.ts";
 import { TopicRecovery } from "../../../lib/broker/backup/snapshots/topic_recovery.ts";
+import { TopicReplacements } from "../../../lib/broker/backup/snapshots/topic_replacement.ts";
 import type { Broker } from "../../../lib/broker/handlers/shared/served_broker.ts";
 import { handlersOf } from "../../../lib/broker/handlers/table.ts";
 import { ClientTelemetry } from "../../../lib/broker/metrics/client_telemetry.ts";
@@ -108,15 +109,26 @@ export class TestBroker {
     const snapshots = new Snapshots({
       ...parts,
       clusterFiles,
-      participant: new SnapshotParticipant({ ...parts, coordinators, eraser, traffic }),
+      participant: new SnapshotParticipant({ ...parts, coordinators, eraser }),
     });
+    const coordinatorCalls = new CoordinatorCalls({ ...parts, groups, transactions });
+    const replacements = new TopicReplacements({
+      ...parts,
+      session: { brokerEpoch: 0 },
+      topicStore,
+      snapshots,
+      coordinatorCalls,
+    });
+    // A sole broker has no periodic work, so it ends at once what a crash has left.
+    if (!member && shardKinds === journalKinds) await replacements.settleAbandoned();
     const recovery = new TopicRecovery({
       ...parts,
       topicStore,
       snapshots,
       copies,
       history: new TopicHistory(parts),
-      coordinatorCalls: new CoordinatorCalls({ ...parts, groups, transactions }),
+      coordinatorCalls,
+      replacements,
     });
     return new TestBroker(
       {

@@ -14,12 +14,20 @@ export interface BackupRun {
   readonly acceptsLosses: boolean;
 }
 
-export function planBackup(client: ClusterClient, { acceptsLosses }: BackupRun): Plan {
+export async function planBackup(client: ClusterClient, { acceptsLosses }: BackupRun): Promise<Plan> {
+  const known = acceptsLosses ? await backupStatus(client).then(({ problems }) => problems, unlessHidden) : [];
   return {
     subject: "the backup",
     loss: !acceptsLosses ? null : {
       question: "Give up what the volume has lost?",
-      effects: ["Records and topics that the volume has lost, and that cannot be healed, are given up for good."],
+      effects: [
+        "Records and topics that the volume has lost, and that cannot be healed, are given up for good.",
+        "Until then, the backup may still have them. To keep a topic, restore it from the backup first.",
+      ],
+      // The backups go on while a person reads, and may find more.
+      estimate: known.length === 0
+        ? undefined
+        : { lines: ["The backups report:", ...listOf(known)], count: known.length },
     },
     basis: () => repositoryFacts(client),
     async run(progress) {

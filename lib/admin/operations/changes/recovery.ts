@@ -7,15 +7,15 @@ import { counted } from "../../../base/counted.ts";
 import { ErrorCode } from "../../../base/errors.ts";
 import { tableLines } from "../../../base/text_table.ts";
 import { activeGroupsText } from "../../../broker/backup/snapshots/active_groups.ts";
+import type { Ends } from "../../../broker/backup/snapshots/snapshot_participant.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
 import type { Output } from "../../../operations/table.ts";
 import { call } from "../call.ts";
 import { restoreLines, retentionLines } from "../restore_text.ts";
 import { deletedTopicLines, holeLines, listDeletedTopics } from "../snapshots.ts";
 import { conditionsOf, identityFact, topicFacts } from "./basis.ts";
-import { atMostDropped, countDropped, droppedLine } from "./dropped_records.ts";
-import { jointLoss, type Plan, type Progress } from "./plan.ts";
-import { spansOf } from "./record_counts.ts";
+import { dropOf, isWritten, requireUnused } from "./dropped_records.ts";
+import { jointLoss, type Plan, type Progress, shortList } from "./plan.ts";
 import { endangeredRecords } from "./removed_records.ts";
 import { configsOf, type Settings } from "./settings.ts";
 
@@ -27,6 +27,8 @@ interface Recovery {
   readonly newName: string;
   /** Override the topic's former settings. */
   readonly settings?: Settings | undefined;
+  /** Where the replaced topic ended in the preview that was confirmed. */
+  readonly endOffsets?: Ends | undefined;
 }
 
 export interface Undeletion extends Recovery {
@@ -36,8 +38,8 @@ export interface Undeletion extends Recovery {
   readonly replaces?: boolean | undefined;
 }
 
-export async function planUndeletion(client: ClusterClient, params: Undeletion): Promise<Plan> {
-  const { topic, topicId, newName, replaces = false } = params;
+export async function planUndeletion(client: ClusterClient, params: Undeletion): Promise<Plan<Undeletion>> {
+  const { topic, topicId, newName, replaces = false, endOffsets } = params;
   const found = (await listDeletedTopics(client)).filter((one) =>
     one.name === topic && one.topicId === (topicId ?? one.topicId)
   );
@@ -65,21 +67,20 @@ export async function planUndeletion(client: ClusterClient, params: Undeletion):
   const endangered = endangeredRecords(order.configs).map((text) =>
     `${newName}: records ${text} may be deleted for good.`
   );
-  const spans = isTaken ? await spansOf(client, present) : null;
-  const count = spans &&
-    await countDropped(
-      client,
-      spans,
-      await call(client, "TryUndelete", { topic, topicId: order.topicId, newName }, { subject }),
-    );
-  const dropped = isTaken ? [droppedLine(newName, count)] : [];
+  const tried = { topic, topicId: order.topicId, newName, endOffsets };
+  const trial = isTaken ? await call(client, "TryUndelete", tried, { subject }) : null;
+  if (trial) requireUnused(newName, trial);
+  const drop = trial && await dropOf(client, newName, trial);
+  const dropped = drop ? [drop.line()] : [];
+  const pinned = { endOffsets: endOffsets ?? drop?.endOffsets };
   return {
     subject: `the deleted topic ${topic}`,
+    pinned: { ...params, ...pinned },
     loss: jointLoss([
       !isTaken ? null : {
         question: `Replace ${newName}?`,
         effects: [`The present ${newName} is deleted.`],
-        estimate: { lines: dropped, count: count?.count ?? 0 },
+        estimate: { lines: dropped, count: drop?.count ?? 0 },
       },
       endangered.length === 0 ? null : {
         question: `Undelete ${topic} with settings that may delete its records?`,
@@ -97,11 +98,12 @@ export async function planUndeletion(client: ClusterClient, params: Undeletion):
     ],
     basis: () => [identityFact(`the deleted topic ${topic}`, order.topicId), ...topicFacts([present])],
     async run(progress) {
-      const result = await call(client, "UndeleteTopic", order, {
-        subject,
-        conditions: conditionsOf([present]),
-        progress,
-      });
+      const result = await call(
+        client,
+        "UndeleteTopic",
+        { ...order, ...pinned },
+        { subject, conditions: conditionsOf([present]), progress },
+      );
       const left = counted(result.leftGroupCount, "group");
       return {
         result,
@@ -126,11 +128,13 @@ export interface Copy extends Recovery {
   readonly kind: "clone" | "restore";
   /** Only the records up to this time. */
   readonly timeMs?: number | undefined;
+  /** Whether to take the backup's earlier topic of this name. Undefined where a person chooses that by a time. */
+  readonly isEarlier?: boolean | undefined;
   readonly isDryRun?: boolean | undefined;
   readonly from:
-    & { readonly acceptsLosses?: boolean | undefined }
+    & { readonly acceptsLosses?: boolean | undefined; readonly groups?: readonly string[] | undefined }
     & (
-      | { readonly snapshot: string | null; readonly groups?: readonly string[] | undefined }
+      | { readonly snapshot: string | null }
       /** `url` is null for the cluster's own repository, and `backup` for the latest state. */
       | { readonly url: string | null; readonly backup: string | null }
     );
@@ -148,8 +152,13 @@ interface Attempt {
   readonly warnings?: readonly string[];
 }
 
-export async function planCopy(client: ClusterClient, params: Copy): Promise<Plan> {
-  const { kind, topic, newName, timeMs = -1, isDryRun = false, from } = params;
+/** @param bringSchemas needed for another cluster's backup */
+export async function planCopy(
+  client: ClusterClient,
+  params: Copy,
+  bringSchemas?: (client: ClusterClient, schemas: TopicRestoreReport["schemas"]) => Promise<void>,
+): Promise<Plan<Copy>> {
+  const { kind, topic, newName, isDryRun = false, from, from: { groups = [] } } = params;
   if (kind === "clone" && topic === newName) {
     throw new UsageError(["a clone needs a new name; kaas topics restore replaces a topic"]);
   }
@@ -157,60 +166,55 @@ export async function planCopy(client: ClusterClient, params: Copy): Promise<Pla
   const isOfLive = "snapshot" in from && from.snapshot === null;
   const { topics } = await client.metadata(replaces || isOfLive ? [topic] : []);
   const replaced = topics.find(({ errorCode }) => replaces && errorCode === ErrorCode.NONE);
+  const timeMs = params.isEarlier ? await earlierTopicMs(client, params) : params.timeMs ?? -1;
   const order = { topic, newName, timeMs, replaces: replaced !== undefined, configs: configsOf(params.settings) };
-  const attempt = async (validateOnly: boolean, progress?: Progress): Promise<Attempt> => {
+  const attempt = async (validateOnly: boolean, endOffsets?: Ends, progress?: Progress): Promise<Attempt> => {
     const options = { subject: `topic ${newName}`, conditions: conditionsOf(topics), progress };
+    const given = { ...order, validateOnly, endOffsets };
     if ("backup" in from) {
-      const given = { ...order, ...from, validateOnly, acceptsLosses: from.acceptsLosses && !validateOnly };
-      const report = await call(client, "RestoreTopic", given, options);
-      return { report, notes: earlierTopicLines(params, report), lines: (notes) => backupLines(params, report, notes) };
+      const acceptsLosses = from.acceptsLosses && !validateOnly;
+      const report = await call(client, "RestoreTopic", { ...given, ...from, acceptsLosses }, options);
+      const warnings = validateOnly ? [] : absentGroups(topic, groups, report.groups);
+      const notes = earlierTopicLines(params, report);
+      return { report, notes, lines: (notes) => backupLines(params, report, notes), warnings };
     }
-    const { snapshot, groups = [], acceptsLosses = false } = from;
-    const report = await call(
-      client,
-      "CloneTopic",
-      { ...order, snapshot, groups, validateOnly, acceptsLosses },
-      options,
-    );
+    const report = await call(client, "CloneTopic", { ...given, ...from }, options);
     const notes = holeLines(report.holes);
     if (replaces) return { report, notes, lines: (notes) => rewindLines(report, notes) };
-    const warnings = absentGroups(topic, groups, report);
+    const warnings = absentGroups(topic, groups, [
+      ...report.offsets.map(({ groupId }) => groupId),
+      ...report.shareGroups,
+    ]);
     return { report, notes, lines: (notes) => [...cloneLines(params, report), ...notes], warnings };
   };
-  const mayUseSnapshot = "snapshot" in from && (from.snapshot !== null || timeMs >= 0);
-  const trial = replaced || isDryRun || mayUseSnapshot ? await attempt(true) : null;
-  if (mayUseSnapshot && trial!.notes.length > 0 && !isDryRun && !from.acceptsLosses) {
-    throw new CommandFailure(`${trial!.notes.join(" ")} Add ${ACCEPT_DATA_LOSS} to continue without those records.`);
+  // A plain clone has no preview, and its trial would take a second snapshot.
+  const trial = isOfLive && timeMs < 0 && !replaces ? null : await attempt(true, params.endOffsets);
+  if (trial && !isDryRun) requireUnused(topic, trial.report);
+  if ("snapshot" in from && trial?.notes.length && !isDryRun && !from.acceptsLosses) {
+    throw new CommandFailure(`${trial.notes.join(" ")} Add ${ACCEPT_DATA_LOSS} to continue without those records.`);
   }
-  const spans = replaced ? await spansOf(client, replaced) : null;
-  const count = spans && await countDropped(client, spans, trial!.report.kept);
-  /** Includes the records that the replaced topic has received since it was counted. */
-  const droppedLines = ({ former, kept }: Attempt["report"]): string[] => {
-    // The backup may have moved on since the trial.
-    if (spans && JSON.stringify(kept) !== JSON.stringify(trial!.report.kept)) {
-      return [droppedLine(topic, atMostDropped(former ?? spans, kept))];
-    }
-    const late = spans?.reduce((sum, { end }, at) => sum + Math.max(0, (former?.[at]?.end ?? 0) - end), 0) ?? 0;
-    const total = count && { count: count.count + late, isExact: count.isExact && late === 0 };
-    return replaced ? [droppedLine(topic, total)] : [];
-  };
+  const drop = trial && await dropOf(client, topic, trial.report);
+  const endOffsets = params.endOffsets ?? drop?.endOffsets;
+  const schemas = trial && "schemas" in trial.report ? trial.report.schemas : { versions: [], highestIds: [] };
   const givenUp = "backup" in from && from.acceptsLosses ? ["The records that the backup lacks are given up."] : [];
   // The source of a copy keeps these records, so they alone are no reason to ask.
   const endangered = endangeredRecords(order.configs).map((text) => `${newName}: records ${text} may be deleted.`);
   return {
     subject: `topic ${topic}`,
-    loss: !replaced || isDryRun ? null : {
+    pinned: { ...params, endOffsets },
+    loss: !drop || isDryRun ? null : {
       question: `Replace ${topic}?`,
       effects: [
         `The present ${topic} is deleted, and its groups go back to the restored offsets.`,
-        "The restore is refused if a producer writes to the topic while it runs.",
+        "The restore is refused if a producer writes to the topic from now on.",
       ],
-      estimate: { lines: droppedLines(trial!.report), count: count?.count ?? 0 },
+      estimate: { lines: [drop.line()], count: drop.count },
     },
     effects: [
       ..."backup" in from && from.backup ? [`What was written after base backup ${from.backup} is left out.`] : [],
       ...givenUp,
       ...trial?.notes ?? [],
+      ...schemaLines(schemas),
       ...endangered,
       LIFTED_RETENTION,
     ],
@@ -219,17 +223,47 @@ export async function planCopy(client: ClusterClient, params: Copy): Promise<Pla
       ...trial && "snapshot" in trial.report ? [identityFact("the snapshot", trial.report.snapshot)] : [],
     ],
     async run(progress) {
-      const done = isDryRun ? trial! : await attempt(false, progress);
-      const warnings = [...done.warnings ?? [], ...endangered];
-      return { result: done.report, lines: done.lines([...done.notes, ...droppedLines(done.report)]), warnings };
+      // The schemas come first, so that no consumer meets a record without its schema.
+      if (!isDryRun) await bringSchemas?.(client, schemas);
+      const done = isDryRun ? trial! : await attempt(false, endOffsets, progress);
+      const dropped = drop ? [drop.line(done.report.kept)] : [];
+      const notes = [...done.notes, ...schemaLines(schemas), ...dropped, ...obstacleLines(done.report)];
+      return { result: done.report, lines: done.lines(notes), warnings: [...done.warnings ?? [], ...endangered] };
     },
   };
 }
 
-function earlierTopicLines({ topic }: Copy, { earlierTopicMs }: TopicRestoreReport): string[] {
-  if (!earlierTopicMs) return [];
-  const flag = `--to-datetime ${new Date(earlierTopicMs).toISOString()}`;
-  return [`The backup also has an earlier topic named ${topic}, which was deleted. For its records, give ${flag}.`];
+/** Returns the last moment of the topic that had the name before. */
+async function earlierTopicMs(client: ClusterClient, { kind, topic, newName, from }: Copy): Promise<number> {
+  const order = { url: null, backup: null, ...from, topic, newName, replaces: kind === "restore", validateOnly: true };
+  const { earlierTopicMs } = await call(client, "RestoreTopic", order, { subject: `topic ${newName}` });
+  if (earlierTopicMs === null) throw new CommandFailure(`the backup has no earlier topic named ${topic}`);
+  return earlierTopicMs;
+}
+
+function earlierTopicLines({ topic, isEarlier }: Copy, { earlierTopicMs }: TopicRestoreReport): string[] {
+  if (!earlierTopicMs || isEarlier) return [];
+  const way = isEarlier === false
+    ? "choose the earlier topic"
+    : `give --to-datetime ${new Date(earlierTopicMs).toISOString()}`;
+  return [`The backup also has an earlier topic named ${topic}, which was deleted. For its records, ${way}.`];
+}
+
+function schemaLines({ versions, highestIds }: TopicRestoreReport["schemas"]): string[] {
+  const subjects = shortList([...new Set(versions.map(({ subject }) => subject))]).join(", ");
+  return [
+    ...subjects ? [`The schemas come along under their IDs, in these subjects: ${subjects}.`] : [],
+    ...highestIds.length > 0 ? ["New schemas here get higher IDs than those in the backup."] : [],
+  ];
+}
+
+/** Only a dry run gets this far with a topic that is in use. */
+function obstacleLines(report: Attempt["report"]): string[] {
+  const groups = activeGroupsText(report);
+  return [
+    ...groups ? [`Stop these groups first: ${groups}`] : [],
+    ...isWritten(report) ? ["A producer is writing to the topic. Stop it first."] : [],
+  ];
 }
 
 function backupLines({ newName, isDryRun }: Copy, report: TopicRestoreReport, notes: readonly string[]): string[] {
@@ -238,8 +272,8 @@ function backupLines({ newName, isDryRun }: Copy, report: TopicRestoreReport, no
     ...restoreLines(`Topic ${newName} ${isDryRun ? "can be" : "was"} restored`, report),
     ...notes,
     ...isDryRun ? [`Nothing was changed. Add ${flags} to restore the topic.`] : [
-      ...report.kept.length > 0
-        ? [`The former ${newName} was deleted${report.former ? ", and can be undeleted" : ""}.`]
+      ...report.replaced
+        ? [`The former ${newName} was deleted${report.replaced.isKept ? ", and can be undeleted" : ""}.`]
         : [],
       "The brokers download the records in the background, and read them from the backup until then.",
     ],
@@ -255,9 +289,11 @@ function cloneLines({ topic, newName }: Copy, report: CloneReport): string[] {
   ];
 }
 
-function absentGroups(topic: string, groups: readonly string[], { offsets, shareGroups }: CloneReport): string[] {
-  const copied = new Set([...offsets.map(({ groupId }) => groupId), ...shareGroups]);
-  return Array.from(new Set(groups).difference(copied), (group) => `Group ${group} has no offsets in ${topic}.`);
+function absentGroups(topic: string, groups: readonly string[], copied: readonly string[]): string[] {
+  return Array.from(
+    new Set(groups).difference(new Set(copied)),
+    (group) => `Group ${group} has no offsets in ${topic}.`,
+  );
 }
 
 function olderRecordsLines({ olderRecordsIn }: CloneReport): string[] {
@@ -266,7 +302,6 @@ function olderRecordsLines({ olderRecordsIn }: CloneReport): string[] {
 
 function rewindLines(report: CloneReport, notes: readonly string[]): string[] {
   const { topic, topicId, snapshot, partitions, offsets } = report;
-  const activeGroups = activeGroupsText(report);
   const paragraphs = [
     tableLines(
       ["#PARTITION", "#END BEFORE", "#NEW START", "#NEW END"],
@@ -281,7 +316,6 @@ function rewindLines(report: CloneReport, notes: readonly string[]): string[] {
     olderRecordsLines(report),
     retentionLines(report),
     topicId === null ? [LIFTED_RETENTION] : [],
-    activeGroups ? [`Stop these groups first: ${activeGroups}`] : [],
     [topicId === null ? "Nothing was changed. Add --execute to restore the topic." : `topic ${topic} restored`],
   ];
   return paragraphs.flatMap((lines) => lines.length === 0 ? [] : ["", ...lines]).slice(1);

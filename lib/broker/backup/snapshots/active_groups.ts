@@ -21,3 +21,7 @@ export class ActiveGroupsError extends KafkaError {
     super(ErrorCode.NON_EMPTY_GROUP, `stop these groups first: ${activeGroupsText(groups)}`);
   }
 }
+
+export function writingProducerText(topic: string): string {
+  return `a producer is writing to ${topic}, and would lose its records: stop it first`;
+}

@@ -15,7 +15,6 @@ import type { GroupOffset } from "../../../cluster/topics/deleted_topics.ts";
 import type { TopicIdentity } from "../../../cluster/topics/topic_files.ts";
 import type { Topics } from "../../../cluster/topics/topic_registry.ts";
 import type { BrokerConfig } from "../../../config/broker_config.ts";
-import type { TopicAbort } from "../../../coordinator/transactions/transaction_coordinator.ts";
 import type { InterBrokerConnections } from "../../../network/client/broker_connections.ts";
 import {
   abortTransactionsRequest,
@@ -81,12 +80,11 @@ export class CoordinatorCalls {
    *
    * A transaction that ends while its topic is deleted leaves its result there; see `DeletedTopics.saveResult`.
    */
-  async abortTransactionsIn(
-    topic: string,
-    { sparedTopicId = ZERO_UUID, pauseMs = 0 }: Partial<Omit<TopicAbort, "topic">> = {},
-  ): Promise<void> {
+  async abortTransactionsIn(topic: string, sparedTopicId: string = ZERO_UUID): Promise<void> {
     const { partitionCount: length } = coordinatorKinds.find(({ name }) => name === TRANSACTION_SHARDS)!;
-    await settleAll(Array.from({ length }, (_, shard) => this.#askToAbort({ shard, topic, sparedTopicId, pauseMs })));
+    await settleAll(
+      Array.from({ length }, (_, shard) => this.#askToAbort({ shard, topic, sparedTopicId, pauseMs: 0 })),
+    );
   }
 
   #askGroups(request: Request): Promise<Reply> {

@@ -6,7 +6,7 @@ import { expiryMs, finishesWithin, onTicks, type Timer } from "../../../base/clo
 import type { Component } from "../../../base/lifecycle.ts";
 import { counter, gauge, type Metric } from "../../../base/observability/metric.ts";
 import type { Session } from "../../../cluster/membership/session.ts";
-import { type DeletedTopic, REPLACED } from "../../../cluster/topics/deleted_topics.ts";
+import type { DeletedTopic } from "../../../cluster/topics/deleted_topics.ts";
 import type { Topics } from "../../../cluster/topics/topic_registry.ts";
 import type { FolderTopicStore } from "../../../cluster/topics/topic_store.ts";
 import type { BrokerConfig } from "../../../config/broker_config.ts";
@@ -103,10 +103,6 @@ export class SnapshotMaintenance implements Component {
       // The operator leaves the files of the topics that it deletes.
       await topicStore.deletion.sweep();
     }
-    // The replacement may have appeared, and been deleted since.
-    if (this.unreplacedTopics().length > 0) {
-      this.#inventory = { ...this.#inventory!, deleted: await topicStore.deleted.list() };
-    }
     // Periods are aligned, so the next controller keeps the rhythm, and a clock that was wrong blocks nothing.
     const periodOf = (wallMs: number) => Math.floor(wallMs / this.#intervalMs);
     const isDue = () =>
@@ -172,12 +168,6 @@ export class SnapshotMaintenance implements Component {
   /** Returns the command that removes the manual snapshots in a data folder. Current only while that is short of space. */
   remedyFor(folder: string): string | undefined {
     return this.#remedies.get(folder)?.command;
-  }
-
-  /** Returns the topics that were deleted for a replacement which has not appeared, as after a crash between the two. */
-  unreplacedTopics(): string[] {
-    const latest = new Map(this.#inventory?.deleted.map(({ name, deletedBy }) => [name, deletedBy]));
-    return [...latest.keys()].filter((name) => latest.get(name) === REPLACED && !this.options.topics.get(name));
   }
 
   /** Also names a snapshot that still shares all its files: it would keep whatever the operator deletes next. */

@@ -10,8 +10,8 @@
  * could have left the cluster. For that, a broker holds its `CommitBarrier` during a window, which is planned with the
  * step `clock`. Without a window, the broker holds the barrier until the step `release`.
  *
- * Between two snapshots of a backup, `heal` has the leaders heal the damage that the upload has found. `pause`
- * keeps producers from a topic that a restore is about to replace.
+ * Between two snapshots of a backup, `heal` has the leaders heal the damage that the upload has found.
+ * `measure` and `sealed` tell where the partitions of a topic end, for `topic_replacement.ts`.
  */
 
 import {
@@ -29,23 +29,35 @@ import type { Session } from "../../../cluster/membership/session.ts";
 import type { DataFolders } from "../../../cluster/topics/data_folders.ts";
 import type { Topics } from "../../../cluster/topics/topic_registry.ts";
 import { snapshotStepRequest, snapshotStepResponse } from "../../../protocol/messages/snapshots.ts";
+import { isControl, nextOffset } from "../../../protocol/records/batch.ts";
 import type { ValueOf } from "../../../protocol/schema.ts";
 import type { CommitBarrier } from "../../../storage/commit_barrier.ts";
 import { LogCut } from "../../../storage/image/log_cut.ts";
 import type { JournalCut } from "../../../storage/journal/journal.ts";
+import type { PartitionLog } from "../../../storage/partition_log.ts";
 import { folderOf } from "../../../volume/disk/atomic_replace.ts";
 import { DiskError, isGone } from "../../../volume/disk/disk.ts";
 import type { Platform } from "../../../volume/platform.ts";
-import type { TopicTraffic } from "../../metrics/topic_traffic.ts";
 import type { RecordEraser } from "../../partitions/maintenance/record_eraser.ts";
 import type { Partition } from "../../partitions/partition.ts";
 import { type Partitions } from "../../partitions/partitions.ts";
 import { cutInWindow, type JournalOwners, ownedJournals } from "./cluster_cut.ts";
 import { refusalOfFailure, unavailable } from "./failures.ts";
 
-export type Step = "clock" | "prepare" | "cut" | "release" | "save" | "discard" | "heal" | "pause";
+export type Step = "clock" | "prepare" | "cut" | "release" | "save" | "discard" | "heal" | "measure" | "sealed";
 export type StepRequest = ValueOf<typeof snapshotStepRequest>;
 export type StepReply = ValueOf<typeof snapshotStepResponse>;
+
+/** The end offsets of a topic, by partition; null for one that is offline. */
+export type Ends = readonly (number | null)[];
+
+/** The offsets of a partition. */
+export interface Extent {
+  readonly start: number;
+  readonly end: number;
+  /** Whether it has records beyond the end that was confirmed. */
+  readonly isWritten: boolean;
+}
 
 /** Clients never wait longer than this for a broker that has died while it took a snapshot. */
 const MAX_HOLD_MS = 1000;
@@ -53,6 +65,7 @@ const MAX_HOLD_MS = 1000;
 const MAX_UNSAVED_MS = 5000;
 const AT_ONCE = 8;
 
+export const UNKNOWN_STEP = "unknown step or malformed id";
 /** The version of a partition that a snapshot does without. */
 export const OFFLINE = "offline";
 
@@ -81,7 +94,6 @@ export interface SnapshotParticipantOptions extends Platform {
   readonly session: Session;
   readonly topics: Topics;
   readonly partitions: Partitions;
-  readonly traffic: TopicTraffic;
   readonly coordinators: JournalOwners;
   readonly barrier: CommitBarrier;
   readonly snapshotStore: SnapshotStore;
@@ -107,12 +119,16 @@ export class SnapshotParticipant {
   async #run(request: StepRequest): Promise<Partial<StepReply> | void> {
     const { id, step } = request;
     if (step === "clock") return { monotonicMs: this.options.clock.monotonicMs() };
-    if (step === "pause") return { bytes: await this.#pause(request) };
+    if (step === "measure" || step === "sealed") return { cuts: await this.#measure(request) };
     switch (isSnapshotId(id) && step as Step) {
       case "prepare":
         await this.options.eraser.catchUp();
         await this.options.coordinators.schemaShards.ofShard(0).open({ creates: false });
-        return void await mapLimited(this.#selected(request), AT_ONCE, (partition) => partition.opened());
+        return void await mapLimited(this.#selected(request), AT_ONCE, async (partition) => {
+          await partition.opened();
+          if (request.skipsOffline || !partition.failedToOpen) return;
+          throw new KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, `${partition.topic}/${partition.index} is offline`);
+        });
       case "cut":
         return await cutInWindow(this.options.barrier, request, () => this.#cut(request));
       case "release":
@@ -124,17 +140,35 @@ export class SnapshotParticipant {
       case "heal":
         return await this.#heal(request);
       default:
-        throw new KafkaError(ErrorCode.INVALID_REQUEST, "unknown step or malformed id");
+        throw new KafkaError(
+          ErrorCode.INVALID_REQUEST,
+          `${UNKNOWN_STEP}, or an upgrade of the brokers is not finished`,
+        );
     }
   }
 
-  /** Returns the bytes that this broker has appended to the topic so far. */
-  async #pause({ topics, untilMs }: StepRequest): Promise<number> {
-    // A slow broker would otherwise resume with the topic that has been replaced.
-    if (untilMs === 0) await this.options.topics.reload(topics![0]);
-    const traffic = this.options.traffic.of(topics![0]);
-    traffic.pausedUntilMs = untilMs && this.options.clock.monotonicMs() + untilMs;
-    return traffic.bytesIn;
+  /** Returns the {@link Extent} of each partition that this broker leads, or null, as JSON. */
+  async #measure(request: StepRequest): Promise<StepReply["cuts"]> {
+    const { topics, session } = this.options;
+    const [name] = request.topics!;
+    await topics.reload(name);
+    if (request.step === "sealed" && topics.get(name)?.isSealed !== true) {
+      throw unavailable(`${name} is not sealed yet`);
+    }
+    const ends = new Map(request.suspects.map(({ partition, offset }) => [partition, offset]));
+    const cuts = await mapLimited(this.#selected(request), AT_ONCE, async (partition) => {
+      await partition.opened();
+      const key = `${partition.topicId}/${partition.index}`;
+      const log = partition.isHung || partition.isLeaving || partition.mayBeBehind ? null : partition.openLog;
+      if (log === null) return partition.isHung || partition.failure !== null ? [{ key, version: "null" }] : [];
+      // A stalled log acknowledges nothing more.
+      const end = log.stalled ? log.highWatermark : log.logEndOffset;
+      const isWritten = await hasRecords(log, ends.get(partition.index) ?? end, end);
+      return [{ key, version: JSON.stringify({ start: log.logStartOffset, end, isWritten }) }];
+    });
+    // Without a session, a successor may have acknowledged more.
+    if (!await session.verify()) throw unavailable("its session has ended");
+    return cuts.flat();
   }
 
   async #heal({ suspects, acceptsLosses }: StepRequest): Promise<void> {
@@ -255,4 +289,15 @@ export class SnapshotParticipant {
     cuts?.release();
     for (const { cut } of cuts?.logs ?? []) cut[Symbol.dispose]();
   }
+}
+
+/** Returns whether there is more than the markers of transactions between two offsets. */
+async function hasRecords(log: PartitionLog, offset: number, endOffset: number): Promise<boolean> {
+  if (offset < endOffset) await log.flush();
+  while (offset < endOffset) {
+    const read = await log.read({ offset, maxBytes: 1, minOneBatch: true, limit: "highWatermark" });
+    if (read.kind !== "batches" || read.bytes.length === 0 || !isControl(read.bytes)) return true;
+    offset = nextOffset(read.bytes);
+  }
+  return false;
 }

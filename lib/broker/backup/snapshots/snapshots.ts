@@ -40,7 +40,16 @@ import type { Platform } from "../../../volume/platform.ts";
 import type { Cluster } from "../../partitions/leadership/cluster_view.ts";
 import { ClusterCut } from "./cluster_cut.ts";
 import { retryDuringFailover, unavailable } from "./failures.ts";
-import { OFFLINE, SnapshotParticipant, type Step, type StepReply, type StepRequest } from "./snapshot_participant.ts";
+import {
+  type Ends,
+  type Extent,
+  OFFLINE,
+  SnapshotParticipant,
+  type Step,
+  type StepReply,
+  type StepRequest,
+  UNKNOWN_STEP,
+} from "./snapshot_participant.ts";
 
 export interface SnapshotParams {
   readonly kind: Snapshot["kind"];
@@ -59,12 +68,6 @@ export interface ClusterMetadata {
 /** Gives the cut of a base backup its place among the incremental backups. */
 export interface IncrementOrder {
   betweenIncrements<T extends ClusterMetadata>(cut: () => Promise<T>): Promise<T & { chain: ChainPlace }>;
-}
-
-/** Keeps brokers from acknowledging records that a restore would drop. Disposing of it lets producers write again. */
-export interface WriteWatch extends AsyncDisposable {
-  /** Has all brokers refuse the topic's producers. @throws {KafkaError} if one has written since the watch began */
-  pauseIfUnwritten(durationMs: number): Promise<void>;
 }
 
 type AnyParams = SnapshotParams & Partial<SnapshotBasis> & { readonly increments?: IncrementOrder };
@@ -139,26 +142,31 @@ export class Snapshots {
     });
   }
 
-  /** Begins to watch a topic that a restore is going to replace. @throws {KafkaError} */
-  async watchWrites(topic: string): Promise<WriteWatch> {
-    const pause = (untilMs: number) =>
-      retryDuringFailover(this.options, () =>
-        settleAll(
-          this.#cut.participantIds().map(async (nodeId) => {
-            const request = { ...PLAIN_STEP, id: "", step: "pause", topics: [topic], untilMs };
-            return [nodeId, (await this.#ask(nodeId, request)).bytes] as const;
-          }),
-        ));
-    const before = new Map(await pause(0));
-    return {
-      async pauseIfUnwritten(durationMs) {
-        if ((await pause(durationMs)).every(([nodeId, bytes]) => bytes <= (before.get(nodeId) ?? 0))) return;
-        const message = `a producer is writing to ${topic}, and would lose its records: stop it first`;
-        throw new KafkaError(ErrorCode.INVALID_REQUEST, message);
-      },
-      // A broker that does not answer ends its pause by itself.
-      [Symbol.asyncDispose]: async () => void await Promise.allSettled([pause(0)]),
-    };
+  /** Asks all brokers for the extents of a topic's partitions; null for one that is offline. @throws {KafkaError} */
+  measure(
+    { name, topicId, partitionCount }: Topic,
+    step: "measure" | "sealed",
+    ends: Ends,
+  ): Promise<(Extent | null)[]> {
+    const suspects = ends.flatMap((offset, partition) => offset === null ? [] : { topic: name, partition, offset });
+    const ask = (nodeId: number) =>
+      this.#ask(nodeId, { ...PLAIN_STEP, id: "", step, topics: [name], suspects }).catch((error) => {
+        if (!error.message.includes(UNKNOWN_STEP)) throw error;
+        const problem = `broker ${nodeId} runs an earlier release, which could not keep producers from ${name}`;
+        throw new KafkaError(ErrorCode.INVALID_REQUEST, `${problem}: finish the upgrade, or delete the topic first`);
+      });
+    return retryDuringFailover(this.options, async () => {
+      const cuts = (await settleAll(this.#cut.participantIds().map(ask))).flatMap(({ cuts }) => cuts);
+      const byKey = Map.groupBy(cuts, ({ key }) => key);
+      if (this.options.topics.getById(topicId) === undefined) {
+        throw new KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `topic ${name} was deleted meanwhile`);
+      }
+      return Array.from({ length: partitionCount }, (_, index) => {
+        const found = byKey.get(`${topicId}/${index}`);
+        if (found?.length !== 1) throw unavailable(`${name}/${index} is not being served`);
+        return JSON.parse(found[0].version);
+      });
+    });
   }
 
   /** Returns the listed snapshot with this id or name. @throws {KafkaError} @throws {DiskError} */
@@ -267,7 +275,9 @@ export class Snapshots {
 
   #ask(nodeId: number, request: StepRequest): Promise<StepReply> {
     const { clock, connections } = this.options;
-    const limitMs = ["prepare", "save", "heal"].includes(request.step) ? VOLUME_STEP_MS : undefined;
+    const limitMs = ["prepare", "save", "heal", "measure", "sealed"].includes(request.step)
+      ? VOLUME_STEP_MS
+      : undefined;
     const asking = nodeId === this.options.nodeId
       ? within(clock, VOLUME_STEP_MS, this.participant.step(request), null)
       : connections.call(nodeId, snapshotStepRequest, snapshotStepResponse, 0, request, limitMs);

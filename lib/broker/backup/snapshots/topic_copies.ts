@@ -33,7 +33,7 @@ import { snapshotExpiryMs } from "./snapshot_maintenance.ts";
 
 const AT_ONCE = 4;
 
-export type KeptRecords = Output<"TryUndelete">[number];
+export type KeptRecords = Output<"TryUndelete">["kept"][number];
 export type TopicCopy = Output<"FindCopies">[number];
 
 interface CopiedLog extends ErasingLog {
@@ -87,6 +87,15 @@ export class TopicCopies {
   liveLogs(topic: TopicDefinition): Promise<ErasingLog[]> {
     const { disk, dataFolder } = this.options;
     return this.eachFolder(topic, `${dataFolder}/${topic.name}`, (folder) => logIn(disk, folder));
+  }
+
+  /** Returns the history of each partition of a live topic; none for a partition that cannot be read. */
+  historiesOf({ name, topicId, partitionCount }: TopicDefinition): Promise<LogHistory[]> {
+    const { disk, dataFolder, folders } = this.options;
+    return mapLimited([...Array(partitionCount).keys()], AT_ONCE, async (index) => {
+      const reading = folders.locate(`${dataFolder}/${name}/${index}`, topicId).then((at) => logIn(disk, at.directory));
+      return (await reading.catch(ignoreUnreadable) ?? UNKNOWN_LOG).history;
+    });
   }
 
   /** Recovers the partitions of a deleted topic, whose last records may be in a write-ahead log. */
@@ -190,9 +199,9 @@ export class TopicCopies {
   }
 
   /** Returns what each partition of a live topic keeps if a deleted topic replaces it. */
-  async keptByDeleted(name: string, deleted: DeletedTopic): Promise<KeptRecords[]> {
-    const { logs = [] } = await this.#original(name) ?? {};
-    return (await this.deletedLogs(deleted)).map((log, at) => keptOf(log, logs[at]?.history ?? []));
+  async keptByDeleted(live: TopicDefinition, deleted: DeletedTopic): Promise<KeptRecords[]> {
+    const histories = await this.historiesOf(live);
+    return (await this.deletedLogs(deleted)).map((log, at) => keptOf(log, histories[at] ?? []));
   }
 
   async #original(name: string): Promise<Original | undefined> {

@@ -31,6 +31,8 @@ interface Moment {
 interface PastPartition extends SnapshotPartition, DetachedImage {
   readonly startOffset: number;
   readonly endOffset: number;
+  /** The end in the snapshot, which may be later. */
+  readonly savedEndOffset: number;
 }
 
 export interface PastTopic {
@@ -64,7 +66,7 @@ export class TopicHistory {
       const { image, lastBatch } = detached;
       const startOffset = image.logStartOffset;
       const endOffset = Math.max(startOffset, lastBatch ? nextOffset(lastBatch) : image.logEndOffset);
-      return { ...partition, ...detached, startOffset, endOffset };
+      return { ...partition, ...detached, startOffset, endOffset, savedEndOffset: partition.image.logEndOffset };
     });
     return { definition, partitions, offsets: coordinators.offsets };
   }

@@ -14,8 +14,13 @@ import {
   RestoredSettings,
   type RetentionReport,
 } from "../../../backup/restored_settings.ts";
-import { holesIn, type Snapshot, type SnapshotStore } from "../../../backup/snapshots/snapshot_store.ts";
-import { latestOf, readCoordinators } from "../../../backup/snapshots/stored_coordinators.ts";
+import {
+  holesIn,
+  type Snapshot,
+  type SnapshotPartition,
+  type SnapshotStore,
+} from "../../../backup/snapshots/snapshot_store.ts";
+import { cutBack, latestOf, readCoordinators } from "../../../backup/snapshots/stored_coordinators.ts";
 import { mapLimited } from "../../../base/async/map_limited.ts";
 import { expiryMs, finishesWithin } from "../../../base/clock.ts";
 import { ErrorCode, isRefusal, KafkaError } from "../../../base/errors.ts";
@@ -39,14 +44,21 @@ import { withUnservedLog } from "../../../storage/unserved_log.ts";
 import { ignoreDiskError } from "../../../volume/disk/disk.ts";
 import type { Platform } from "../../../volume/platform.ts";
 import type { Cluster } from "../../partitions/leadership/cluster_view.ts";
-import { ActiveGroupsError } from "./active_groups.ts";
 import type { CoordinatorCalls } from "./coordinator_calls.ts";
-import type { Snapshots, WriteWatch } from "./snapshots.ts";
+import type { Snapshots } from "./snapshots.ts";
 import { keptBy, type TopicCopies } from "./topic_copies.ts";
 import type { PastTopic, TopicHistory } from "./topic_history.ts";
+import type { ReplacedTopic, TopicReplacements } from "./topic_replacement.ts";
+
+/** What the caller of an operation contributes. */
+export interface Supervision {
+  readonly progress?: Progress;
+  /** Called under the change lock, before the topic appears. */
+  requireConditions?(): void;
+}
 
 /** A topic that is to appear with records. */
-export interface Installation extends Pick<TopicContent, "folders"> {
+export interface Installation extends Pick<TopicContent, "folders">, Supervision {
   /** Like {@link TopicContent.write}. Resolves to the share groups that have state in the partition. */
   write(
     partition: number,
@@ -66,9 +78,7 @@ export interface Installation extends Pick<TopicContent, "folders"> {
   readonly configs?: GivenSettings;
   readonly offsets: readonly GroupOffset[];
   /** The topic that has the name now, and is to be deleted. */
-  readonly replaces?: Topic | undefined;
-  readonly writes?: WriteWatch | undefined;
-  readonly progress?: Progress;
+  readonly replaced?: ReplacedTopic | undefined;
   /** Returns whether the source, from which all has been read, still exists. */
   isIntact?(): Promise<boolean>;
   /** Called last before the topic appears. */
@@ -79,8 +89,6 @@ export interface Installation extends Pick<TopicContent, "folders"> {
 
 export interface InstalledTopic extends Topic {
   readonly retention: RetentionReport;
-  /** The offsets of the replaced topic when it was deleted, by partition; null unless it can be undeleted. */
-  readonly former: readonly { readonly start: number; readonly end: number }[] | null;
 }
 
 type CloneReport = Output<"CloneTopic">;
@@ -90,15 +98,13 @@ type CloneOrder = Order<"CloneTopic">;
 interface CloneSources {
   /** Has the records. */
   readonly source: Snapshot;
-  /** The topic that a restore replaces, and a snapshot of its present state. */
-  readonly replaced: { readonly topic: Topic; readonly snapshot: Snapshot } | undefined;
-  readonly writes: WriteWatch | undefined;
+  readonly replaced: ReplacedTopic | undefined;
+  /** The present state of that topic, unless a partition is offline. */
+  readonly present: Snapshot | undefined;
 }
 
 /** Less than the time after which an unfinished topic is removed. */
 const INSTALL_MS = 45 * 60_000;
-/** Producers are blocked from a topic while it is replaced. If that fails halfway, the block ends after this time. */
-const REPLACE_PAUSE_MS = 30_000;
 /** Applications are down during an import's cut-over, so it does not wait for the upload of all records. */
 const IMPORT_BACKUP_MS = 20_000;
 const AT_ONCE = 4;
@@ -120,6 +126,7 @@ export interface TopicRecoveryOptions extends Platform {
   readonly copies: TopicCopies;
   readonly erasures: ErasureList;
   readonly coordinatorCalls: CoordinatorCalls;
+  readonly replacements: TopicReplacements;
   /** See `Backups`. */
   backups?():
     | { noteCopy(topicId: string, sourceId: string): void; catchUp(topicIds: readonly string[]): Promise<void> }
@@ -167,22 +174,30 @@ export class TopicRecovery {
     return topic !== undefined;
   }
 
+  /** Checks that a topic of this name can be made. Describes the topic that it would replace, if any. */
+  async inspect(
+    order: { newName: string; replaces: boolean } & Parameters<TopicReplacements["inspect"]>[1],
+  ): Promise<ReplacedTopic | undefined> {
+    const topic = order.replaces ? this.options.topics.get(order.newName) : undefined;
+    this.#plan(order.newName, topic);
+    return topic && await this.options.replacements.inspect(topic, order);
+  }
+
   /**
    * Brings a deleted topic back, with its settings, and with the offsets of the groups that `movesGroup` accepts.
    * `leftGroupCount` counts the other groups. Transactions that are still open in the topic abort.
    */
   async undelete(
     params: Order<"UndeleteTopic"> & { movesGroup(groupId: string): boolean },
-    progress?: Progress,
+    supervision: Supervision = {},
   ): Promise<InstalledTopic & { readonly leftGroupCount: number }> {
     const { disk, dataFolder, folders, topicStore, topics, coordinatorCalls } = this.options;
     const topic = await this.findDeleted(params);
     const { newName: name, configs } = params;
-    const replaces = params.replaces ? topics.get(name) : undefined;
     // Validate first, so that an invalid request aborts no transactions.
-    this.#plan(name, replaces);
-    this.#settingsOf({ topic, configs });
-    await coordinatorCalls.abortTransactionsIn(topic.name, { sparedTopicId: topics.get(topic.name)?.topicId });
+    this.retentionOf({ topic, configs });
+    const replaced = await this.inspect(params);
+    await coordinatorCalls.abortTransactionsIn(topic.name, topics.get(topic.name)?.topicId);
     const committing = await topicStore.deleted.committedIn(topic);
     const home = topicStore.deleted.folderOf(topic);
     const locations = await mapLimited(
@@ -203,8 +218,8 @@ export class TopicRecovery {
       topic,
       source: { topic, isClone: false },
       configs,
-      replaces,
-      progress,
+      replaced,
+      ...supervision,
       offsets: moved(latestOf([...await topicStore.deleted.offsetsOf(topic), ...remaining])),
       folders: locations.map(({ folder }) => folder),
       write: async (index, target, ending) => {
@@ -224,21 +239,18 @@ export class TopicRecovery {
   }
 
   /** Clones or restores a topic. A restored topic's former state stays as a snapshot. */
-  async clone(params: CloneOrder, progress?: Progress): Promise<CloneReport> {
-    const { topics, snapshots, snapshotStore, coordinatorCalls } = this.options;
+  async clone(params: CloneOrder, supervision: Supervision = {}): Promise<CloneReport> {
+    const { snapshots, snapshotStore } = this.options;
     const { topic: name, newName, validateOnly } = params;
-    const replaces = name === newName && params.replaces ? topics.get(name) : undefined;
-    this.#plan(newName, replaces);
-    const activeGroups = replaces ? await coordinatorCalls.activeGroupsOf(replaces) : [];
-    if (!validateOnly) refuseIfActive(activeGroups);
+    const replaced = await this.inspect({ ...params, replaces: name === newName && params.replaces });
     const chosen = await this.#snapshotFor(params);
-    const kind = replaces && !validateOnly ? "restore" : "clone";
-    await using writes = replaces && !validateOnly ? await snapshots.watchWrites(name) : undefined;
-    const present = !chosen || replaces ? await snapshots.take({ kind, topics: [name], progress }) : undefined;
+    const kind = replaced && !validateOnly ? "restore" : "clone";
+    const takesPresent = !chosen || (replaced && !replaced.extents.includes(null));
+    const present = takesPresent ? await snapshots.take({ kind, topics: [name], ...supervision }) : undefined;
     try {
-      const replaced = replaces && { topic: replaces, snapshot: present! };
-      const sources = { source: chosen ?? present!, replaced, writes };
-      return { ...await this.#cloneFrom(sources, params, progress), snapshot: chosen?.id ?? null, activeGroups };
+      const sources = { source: chosen ?? present!, replaced, present: replaced && present };
+      const report = await this.#cloneFrom(sources, params, supervision);
+      return { ...report, snapshot: chosen?.id ?? null, replaced, activeGroups: replaced?.activeGroups ?? [] };
     } finally {
       if (present?.kind === "clone") await snapshotStore.remove(present.id).catch(ignoreDiskError);
     }
@@ -252,44 +264,44 @@ export class TopicRecovery {
   }
 
   async #cloneFrom(
-    { source, replaced, writes }: CloneSources,
+    { source, replaced, present }: CloneSources,
     params: CloneOrder,
-    progress?: Progress,
+    supervision: Supervision,
   ): Promise<Omit<CloneReport, "snapshot" | "activeGroups">> {
-    const { disk, snapshotStore, history } = this.options;
+    const { disk, snapshotStore, history, copies } = this.options;
     const isToTime = params.timeMs >= 0;
-    const past = await history.read(source, params, progress);
+    const past = await history.read(source, params, supervision.progress);
     const olderRecordsIn = isToTime ? await history.checkDeletions(past, params) : null;
-    const present = replaced ? await snapshotStore.partitionsOf(replaced.snapshot) : [];
+    const saved = present ? await snapshotStore.partitionsOf(present) : [];
+    const histories = replaced ? await copies.historiesOf(definitionOf(replaced.topic)) : [];
     // A restore rolls back only the records. The current settings and any added partitions stay.
-    const partitions = [...past.partitions, ...present.slice(past.partitions.length)];
+    const indexes = Array.from({ length: Math.max(past.partitions.length, histories.length) }, (_, index) => index);
     const definition = replaced ? definitionOf(replaced.topic) : past.definition;
 
     // Groups need not read again what they have read since an earlier snapshot.
-    const keepsProgress = isToTime && replaced?.topic.topicId === past.definition.topicId;
+    const keepsProgress = isToTime && present && replaced?.topic.topicId === past.definition.topicId;
     const coordinators = keepsProgress
-      ? await readCoordinators(disk, snapshotStore.folderOf(replaced.snapshot.id), past.definition)
+      ? await readCoordinators(disk, snapshotStore.folderOf(present.id), past.definition)
       : undefined;
     const isCopied = ({ groupId }: { groupId: string }) =>
       params.topic === params.newName || params.groups.includes(groupId);
-    const offsets = offsetsWithin(past, coordinators?.offsets ?? []).filter(isCopied);
-    const shares = (keepsProgress ? present : past.partitions).map(({ image }) => image.shares.filter(isCopied));
+    const offsets = offsetsWithin(past, coordinators?.offsets ?? [], keepsProgress ? saved : []).filter(isCopied);
+    const shares = (keepsProgress ? saved : past.partitions).map(({ image }) => image.shares.filter(isCopied));
 
     const installation: Installation = {
       name: params.newName,
-      topic: { ...definition, partitionCount: partitions.length, origins: past.definition.origins },
+      topic: { ...definition, partitionCount: indexes.length, origins: past.definition.origins },
       source: { topic: past.definition, isClone: params.topic !== params.newName },
       configs: params.configs,
       offsets,
-      replaces: replaced?.topic,
-      writes,
-      progress,
-      folders: partitions.map(({ folder }) => folder),
+      replaced,
+      ...supervision,
+      folders: indexes.map((index) => (past.partitions.at(index) ?? saved.at(index))?.folder ?? null),
       async write(index, target, ending) {
         const partition = past.partitions.at(index);
-        const { prefix } = partitions[index];
-        const saved = partition ? { ...partition.image, shares: shares[index] } : EMPTY_IMAGE;
-        const image = params.acceptsLosses ? await withoutHoles(disk, target, prefix, saved) : saved;
+        const prefix = partition?.prefix ?? "";
+        const whole = partition ? { ...partition.image, shares: shares[index] } : EMPTY_IMAGE;
+        const image = params.acceptsLosses ? await withoutHoles(disk, target, prefix, whole) : whole;
         const detachment = {
           ...ending,
           committing: partition?.committing ?? new Set(),
@@ -304,17 +316,16 @@ export class TopicRecovery {
       topic: params.newName,
       topicId: installed?.topicId ?? null,
       olderRecordsIn,
-      kept: past.partitions.slice(0, present.length).map((one) =>
-        keptBy(one, present[one.index].image.history ?? [], one.topicId === replaced!.topic.topicId)
+      kept: past.partitions.slice(0, histories.length).map((one) =>
+        keptBy(one, histories[one.index], one.topicId === replaced!.topic.topicId)
       ),
       holes: holesIn(source, past.partitions),
-      former: installed?.former ?? null,
-      retention: (installed ?? this.#settingsOf(installation)).retention,
-      partitions: partitions.map(({ index }) => ({
+      retention: installed?.retention ?? this.retentionOf(installation),
+      partitions: indexes.map((index) => ({
         partition: index,
         startOffset: past.partitions.at(index)?.startOffset ?? 0,
         endOffset: past.partitions.at(index)?.endOffset ?? 0,
-        presentEndOffset: present.at(index)?.image.logEndOffset ?? null,
+        presentEndOffset: replaced?.extents.at(index)?.end ?? null,
       })),
       offsets,
       shareGroups: [...new Set(shares.flat().map(({ groupId }) => groupId))],
@@ -360,8 +371,10 @@ export class TopicRecovery {
 
   /** The topic's offsets come first, so that no waiting consumer starts from `auto.offset.reset`. */
   async #create(installation: Installation): Promise<InstalledTopic> {
-    const { disk, clock, dataFolder, cluster, topics, coordinatorCalls, erasures } = this.options;
-    const { name, source, offsets, replaces, progress, folders, write, isIntact } = installation;
+    const { disk, clock, dataFolder, cluster, topics, coordinatorCalls, replacements, erasures } = this.options;
+    const { name, source, offsets, replaced, progress, folders, write, isIntact } = installation;
+    const replaces = replaced?.topic;
+    const requireConditions = () => installation.requireConditions?.();
     const backups = this.options.backups?.();
     const { partitionCount, replicationFactor } = installation.topic;
     const settings = this.#settingsOf(installation);
@@ -373,7 +386,10 @@ export class TopicRecovery {
     const erased = await this.#erasuresOf(installation, life.topicId);
     const content = {
       folders,
-      replaces: replaces?.topicId,
+      requireConditions,
+      replace: replaced &&
+        ((topicId: string) =>
+          replacements.replace(replaced, { topicId, offsets, shareGroups: [...shareGroups] }, requireConditions)),
       overrides: () => settings.overrides,
       async write(index: number, directory: string) {
         progress?.(`writing partition ${index + 1} of ${partitionCount}`);
@@ -390,10 +406,10 @@ export class TopicRecovery {
         const listed = new Set(await erasures.names());
         await erasures.add([...erased].flatMap(([file, one]) => listed.has(file) ? [] : one));
         if (await isIntact?.() === false) throw new KafkaError(ErrorCode.RESOURCE_NOT_FOUND, "the source was removed");
-        if (replaces) refuseIfActive(await coordinatorCalls.activeGroupsOf(replaces));
-        else await coordinatorCalls.restoreOffsets({ name, topicId }, offsets, shareGroups);
-        await installation.writes?.pauseIfUnwritten(REPLACE_PAUSE_MS);
-        await coordinatorCalls.abortTransactionsIn(name, { pauseMs: replaces ? REPLACE_PAUSE_MS : 0 });
+        if (!replaced) {
+          await coordinatorCalls.restoreOffsets({ name, topicId }, offsets, shareGroups);
+          await coordinatorCalls.abortTransactionsIn(name);
+        }
         if (source) backups?.noteCopy(topicId, source.topic.topicId);
         await installation.beforeCommit?.(topicId);
       },
@@ -402,59 +418,36 @@ export class TopicRecovery {
     const plan = () => ({ ...this.#plan(name, replaces), partitionCount, replicationFactor, ...past, content });
     const created = await topics.create(name, plan, INSTALL_MS);
     if (isRefusal(created)) throw new KafkaError(created.errorCode, created.message);
-    if (replaces) {
-      // Until now, the offsets under this name were those of the replaced topic.
-      await coordinatorCalls.restoreOffsets(created, offsets, shareGroups);
-      // Unblock transactions, and abort once more: a coordinator that has moved meanwhile has forgotten the block.
-      await coordinatorCalls.abortTransactionsIn(name, { sparedTopicId: created.topicId });
-    }
-    // The topic is in place, whether or not that can be read.
-    const former = replaces && await this.#offsetsOfDeleted(replaces).catch(ignoreDiskError);
-    return { ...created, retention: settings.retention, former: former ?? null };
+    return { ...created, retention: settings.retention };
   }
 
   /** A clone begins a life of its own, and so does a topic that comes back beside its later self. */
-  #lifeOf({ source, replaces }: Installation): string {
+  #lifeOf({ source, replaced }: Installation): string {
     const { topics, random } = this.options;
     const lifeId = source && !source.isClone ? lifeOf(source.topic) : undefined;
-    const isTaken = Array.from(topics.all()).some((one) => lifeOf(one) === lifeId && one.topicId !== replaces?.topicId);
+    const isTaken = Array.from(topics.all()).some((one) =>
+      lifeOf(one) === lifeId && one.topicId !== replaced?.topic.topicId
+    );
     return lifeId === undefined || isTaken ? random.uuid() : lifeId;
   }
 
   /** Returns the erasures of the source and of the replaced topic as those of the new one, by the names of their files. */
-  async #erasuresOf({ name, source, replaces }: Installation, lifeId: string): Promise<Map<string, Erasure>> {
+  async #erasuresOf({ name, source, replaced }: Installation, lifeId: string): Promise<Map<string, Erasure>> {
     if (source === undefined) return new Map();
     const { disk, erasures } = this.options;
     const found: Erasure[][] = [];
     for (const list of [erasures, ...source.root ? [new ErasureList(disk, source.root)] : []]) {
       await list.names();
-      found.push(await list.of(source.topic), replaces ? await list.of(replaces) : []);
+      found.push(await list.of(source.topic), replaced ? await list.of(replaced.topic) : []);
     }
     return new Map(found.flat().map((one) => ({ ...one, topic: name, lifeId })).map((one) => [erasureName(one), one]));
   }
 
-  /** Only the deleted topic has the records that arrived while its replacement was written. */
-  async #offsetsOfDeleted(topic: Topic): Promise<InstalledTopic["former"]> {
-    const { topicStore, copies } = this.options;
-    const deleted = await topicStore.deleted.read(topic);
-    if (deleted === undefined) return null;
-    return (await copies.deletedLogs(deleted)).map(({ offsets }) => ({
-      start: offsets.firstOffset,
-      end: offsets.endOffset,
-    }));
-  }
-
-  /** Makes the checks of {@link install} that need no files. Resolves to the limits before any is lifted. */
-  async validate(
-    installation: Pick<Installation, "name" | "topic" | "configs" | "replaces">,
-  ): Promise<RetentionReport> {
-    const { name, replaces } = installation;
-    this.#plan(name, replaces);
-    if (replaces) refuseIfActive(await this.options.coordinatorCalls.activeGroupsOf(replaces));
+  /** Checks the settings of a topic that is to come back. Returns the limits before any is lifted. */
+  retentionOf(installation: Pick<Installation, "topic" | "configs">): RetentionReport {
     return this.#settingsOf(installation).retention;
   }
 
-  /** Checks the settings of a topic that is to come back. */
   #settingsOf({ topic, configs }: Pick<Installation, "topic" | "configs">): RestoredSettings {
     const { disk, clock, config, resources } = this.options;
     const remote = resources?.shared.remote;
@@ -476,19 +469,22 @@ export class TopicRecovery {
   }
 }
 
-/** Returns the offsets of `past`, overruled by `later`. Those beyond the end of their partition move back. */
-function offsetsWithin({ offsets, partitions }: PastTopic, later: readonly GroupOffset[]): CloneReport["offsets"] {
-  return latestOf([...offsets, ...later])
-    .filter(({ partition }) => partition in partitions)
-    .map((one) => ({ ...one, offset: Math.min(Number(one.offset), partitions[one.partition].endOffset) }));
+/** Returns the offsets of `past`, overruled by `later`, which were committed in the partitions `present`. */
+function offsetsWithin(
+  { offsets, partitions }: PastTopic,
+  later: readonly GroupOffset[],
+  present: readonly SnapshotPartition[],
+): CloneReport["offsets"] {
+  return latestOf([...offsets, ...later]).filter(({ partition }) => partition in partitions).map((one) => {
+    const { endOffset, savedEndOffset } = partitions[one.partition];
+    const knownEnd = Math.max(Number(one.offset), savedEndOffset, present.at(one.partition)?.image.logEndOffset ?? 0);
+    const fitted = knownEnd > endOffset ? cutBack(one, endOffset) : one;
+    return { ...fitted, offset: Number(fitted.offset) };
+  });
 }
 
 /** The receipt of an erasure looks for copies among the topics that have had one of these names. */
 function originsOf({ name, topic }: Installation): string[] | undefined {
   const origins = [...new Set([...topic.origins ?? [], topic.name ?? name])].filter((origin) => origin !== name);
   return origins.length > 0 ? origins : undefined;
-}
-
-function refuseIfActive(activeGroups: readonly string[]): void {
-  if (activeGroups.length > 0) throw new ActiveGroupsError({ activeGroups });
 }

@@ -12,7 +12,7 @@ import {
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import type { Backups } from "../../backup/backups.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
-import { withoutHiddenTopics } from "../shared/hidden_names.ts";
+import { activeGroupsFor, withoutHiddenTopics } from "../shared/hidden_names.ts";
 import type { Handlers } from "../shared/own_apis.ts";
 import type { Broker } from "../shared/served_broker.ts";
 
@@ -74,11 +74,11 @@ export function backupHandlers(
       };
     },
 
-    async RestoreTopic(order, { access, progress }) {
-      const report = await withBackups(broker, (backups) => backups.restoreTopic(order, progress));
+    async RestoreTopic(order, { access, ...call }) {
+      const report = await withBackups(broker, (backups) => backups.restoreTopic(order, call));
       const { newName: topic, topic: from, validateOnly } = order;
       if (!validateOnly) access.changed("topic restored", { topic, from, url: report.url, backup: report.id });
-      return report;
+      return { ...report, ...activeGroupsFor(access, report) };
     },
   };
 }

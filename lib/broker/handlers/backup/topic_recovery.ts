@@ -3,6 +3,7 @@
 import { CoalescedTask } from "../../../base/async/coalesced_task.ts";
 import { ErrorCode, KafkaError } from "../../../base/errors.ts";
 import { topicNameProblem } from "../../../cluster/topics/topic_name.ts";
+import { definitionOf } from "../../../cluster/topics/topic_registry.ts";
 import {
   abortTransactionsRequest,
   abortTransactionsResponse,
@@ -41,23 +42,28 @@ export function recoveryHandlers({ recovery, copies }: Broker): Handlers<Names> 
       return wasKept;
     },
 
-    TryUndelete: async (order) => await copies.keptByDeleted(order.newName, await recovery.findDeleted(order)),
+    async TryUndelete(order, { access }) {
+      const deleted = await recovery.findDeleted(order);
+      const replaced = await recovery.inspect({ ...order, replaces: true, validateOnly: true });
+      const kept = replaced ? await copies.keptByDeleted(definitionOf(replaced.topic), deleted) : [];
+      return { kept, replaced, ...activeGroupsFor(access, { activeGroups: replaced?.activeGroups ?? [] }) };
+    },
 
-    async UndeleteTopic(order, { access, progress }) {
+    async UndeleteTopic(order, { access, ...call }) {
       // Offsets under another name are new commits, for which OffsetCommit needs Read on the group and the topic.
       const movesGroup = (id: string) =>
         order.topic === order.newName ||
         (access.sees("group", id, "Read") && access.sees("topic", order.newName, "Read"));
-      const undeleted = await recovery.undelete({ ...order, movesGroup }, progress);
+      const undeleted = await recovery.undelete({ ...order, movesGroup }, call);
       access.changed("topic undeleted", { topic: undeleted.name, from: order.topic, replaces: order.replaces });
       return { ...undeleted, topic: undeleted.name, partitions: undeleted.partitionCount };
     },
 
-    async CloneTopic(order, { access, progress }) {
+    async CloneTopic(order, { access, ...call }) {
       const { topic: from, newName: topic, timeMs } = order;
       const problem = topicNameProblem(from);
       if (problem !== null) throw new KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, problem);
-      const report = await recovery.clone(order, progress);
+      const report = await recovery.clone(order, call);
       const fields = { topic, from, snapshot: report.snapshot, timeMs };
       if (report.topicId !== null) access.changed(from === topic ? "topic restored" : "topic cloned", fields);
       const isVisible = (groupId: string) => access.sees("group", groupId);

@@ -133,6 +133,10 @@ export class Leadership implements TopicListener, MembershipListener {
     void this.options.membership.report.topicChanged(name);
   }
 
+  sealChanged(name: string): Promise<void> {
+    return this.options.propagation.altered(name);
+  }
+
   nameFreed(name: string, timeoutMs: number): Promise<void> {
     return this.options.propagation.nameFreed(name, this.options.topics, timeoutMs);
   }

@@ -40,6 +40,11 @@ export class TopicPropagation {
     await this.#propagate(topic, isAssigned, RESPONSE_WAIT_MS);
   }
 
+  /** Reports a changed topic. Resolves when the assignment has a revision that makes all brokers reread it. */
+  altered(name: string): Promise<void> {
+    return this.#propagate({ name }, () => !this.options.membership.report.changesAfter(0).includes(name), 0);
+  }
+
   /** Reports a deleted topic. Resolves when no live broker has any of its files open. */
   closedEverywhere(topic: TopicIdentity): Promise<void> {
     const { assignment } = this.options;
@@ -98,7 +103,7 @@ export class TopicPropagation {
     this.options.assignment.notify();
   }
 
-  async #propagate(topic: TopicIdentity, isApplied: () => boolean, othersTimeoutMs: number): Promise<void> {
+  async #propagate(topic: { name: string }, isApplied: () => boolean, othersTimeoutMs: number): Promise<void> {
     const { membership, assignment } = this.options;
     await membership.report.topicChanged(topic.name);
     while (!isApplied() && this.#mayWait) await assignment.nextChange();

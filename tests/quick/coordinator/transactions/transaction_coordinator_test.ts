@@ -73,6 +73,7 @@ class World {
       environment: {
         newProducerId: () => Promise.resolve(this.noProducerIds ? null : this.nextProducerId++),
         topicIdOf: () => undefined,
+        isSealed: () => false,
         writeMarkers: (participants, marker) => {
           this.lastMarker = marker;
           for (const { topic, partition } of participants) {

@@ -1,7 +1,7 @@
 /** The steps of a topic's life. Each is done to a real broker, with commands, requests and files, and to the model. */
 
 import assert from "node:assert/strict";
-import { cpSync, existsSync, rmSync } from "node:fs";
+import { cpSync, existsSync, readdirSync, rmSync } from "node:fs";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { produceRequest, produceResponse } from "../../../../lib/protocol/messages/produce.ts";
 import { nextOffset } from "../../../../lib/protocol/records/batch.ts";
@@ -202,7 +202,7 @@ export class Life implements AsyncDisposable {
     const [topic] = model.deleted.splice(this.random.below(model.deleted.length), 1);
     const name = this.random.chance(0.6) ? topic.name : this.random.pick(NAMES);
     const present = model.topic(name);
-    const flags = `--id ${topic.topicId} --as ${name}${present ? " --replace" : ""}`;
+    const flags = `--id ${topic.topicId} --as ${name}${present ? " --replace --yes" : ""}`;
     const out = await this.#text(`topics undelete ${topic.name} ${flags}`);
     if (present) assertDrops(out, model.dropped(present, topic));
     await this.#arrived(model.bringBack(topic, name));
@@ -253,14 +253,14 @@ export class Life implements AsyncDisposable {
   async restore(): Promise<void> {
     if (this.#sources().length === 0) return;
     const { flags, topic, isBackup } = this.random.pick(this.#sources());
+    await this.#restore(isBackup ? topic : this.#overPresent(topic), flags);
+  }
+
+  /** From a snapshot, the topic keeps its present settings and partitions. */
+  #overPresent(topic: Topic): Topic {
     const present = this.#model.topic(topic.name);
-    // From a snapshot, the topic keeps its present settings and partitions.
     const added = present?.logs.slice(topic.logs.length).map(() => ({ start: 0, entries: [] }));
-    const keepsPresent = present && !isBackup;
-    await this.#restore(
-      keepsPresent ? { ...topic, compacts: present.compacts, logs: [...topic.logs, ...added!] } : topic,
-      flags,
-    );
+    return present ? { ...topic, compacts: present.compacts, logs: [...topic.logs, ...added!] } : topic;
   }
 
   /** Leaves the rules for transactions, gaps and the choice of a snapshot to their own tests. */
@@ -323,6 +323,44 @@ export class Life implements AsyncDisposable {
     await this.crash();
     this.#model.erase(topic, 0, record.offset);
     await this.#admin(command);
+  }
+
+  /** Nobody repeats the restore or undelete: after the start, it has happened or it has not. */
+  async crashWhileReplacing(): Promise<void> {
+    const model = this.#model;
+    const present = await this.#anyTopic();
+    const { name } = present;
+    const deleted = this.random.chance(0.5) ? model.deleted.at(-1) : undefined;
+    const inSnapshot = ({ topics }: Moment) => topics.find((one) => one.name === name);
+    if (!deleted && !model.snapshots.some(inSnapshot)) await this.snapshot();
+    const snapshot = model.snapshots.find(inSnapshot);
+    await this.write(present);
+    const site = this.#site;
+    const confirmed = await asItIs(site.wire.client, name);
+    site.crashAt = { path: /\.replacement@/, callsLater: this.random.below(220) };
+    const [operation, source] = deleted
+      ? ["UndeleteTopic", { topic: deleted.name, topicId: deleted.topicId }]
+      : ["CloneTopic", { topic: name, snapshot: snapshot!.id }];
+    const request = { ...source, newName: name, replaces: true };
+    void tryOperation(site.wire.client, operation, request, confirmed).catch(() => {}).then(() =>
+      site.callsUntilCrash = 0
+    );
+    await until(() => site.callsUntilCrash <= 0, "the crash");
+    await this.crash();
+    await until(() => !readdirSync(this.#folder).some((name) => name.startsWith(".replacement@")), "its end");
+    if (!deleted) {
+      const { id } = (await this.#admin("snapshots list")).findLast(({ kind }) => kind === "restore");
+      model.snapshots.push({ id, topics: [structuredClone(present)] });
+    }
+    const { conditions: [{ topicId }] } = await asItIs(this.#site.wire.client, name);
+    if (topicId === present.topicId) return await this.write(present);
+    if (deleted) {
+      // The deleted topic goes last, so a crash may have left it.
+      await tryAdmin(`topics delete ${deleted.name} --purge --id ${model.deleted.pop()!.topicId} --yes`, this.#site);
+    }
+    const topic = model.bringBack(deleted ?? this.#overPresent(inSnapshot(snapshot!)!), name);
+    await this.#arrived(topic);
+    await this.write(topic);
   }
 
   async switchBackups(): Promise<void> {

@@ -23,6 +23,8 @@ export class Site implements AsyncDisposable {
   internals!: BrokerInternals;
   /** After so many further calls, the broker reaches neither the volume nor the object store. */
   callsUntilCrash = Infinity;
+  /** Sets {@link callsUntilCrash} at the first call with such a path. */
+  crashAt: { readonly path: RegExp; readonly callsLater: number } | undefined;
   /** The files that cannot be opened or read, although they are intact. */
   refusedPaths: readonly string[] = [];
 
@@ -87,6 +89,10 @@ export class Site implements AsyncDisposable {
     return intercept(target, async ({ name, args, proceed }) => {
       if (name !== "close" && this.callsUntilCrash-- <= 0) throw new DiskError("io", name, "after the crash");
       const path = String(args[0]);
+      if (this.crashAt?.path.test(path)) {
+        this.callsUntilCrash = this.crashAt.callsLater;
+        this.crashAt = undefined;
+      }
       const isRefused = this.refusedPaths.includes(path) || dirname(path) === this.#failingFolder;
       if (["open", "readFile"].includes(name) && isRefused) {
         throw new DiskError("io", name, path);

@@ -7,7 +7,6 @@ import assert from "node:assert/strict";
 import { yieldToEventLoop } from "../../../../lib/base/clock.ts";
 import type { Broker } from "../../../../lib/broker/handlers/shared/served_broker.ts";
 import { createDefaultTopic } from "../../../../lib/broker/handlers/shared/topic_creation.ts";
-import { ZERO_UUID } from "../../../../lib/protocol/schema.ts";
 import { PartitionLog } from "../../../../lib/storage/partition_log.ts";
 import { openSimulatedBroker } from "../../../support/brokers/simulated_broker.ts";
 import { batchOf, fetchedValues } from "../../../support/brokers/wire_broker.ts";
@@ -24,8 +23,8 @@ const operations: Record<string, { run(broker: Broker): Promise<unknown>; betwee
   "a deletion and an undelete": {
     async run({ topics, recovery }) {
       if (topics.get("t")) assert.equal(await topics.delete(topics.get("t")!), null);
-      const order = { topic: "t", topicId: ZERO_UUID, newName: "u", replaces: false, movesGroup: () => true };
-      if (!topics.get("u")) await recovery.undelete(order);
+      const order = { topic: "t", newName: "u", replaces: false, movesGroup: () => true };
+      if (!topics.get("u")) await recovery.undelete({ ...order, topicId: (await recovery.deleted())[0].topicId });
     },
     between: [ORIGINAL, ""],
     after: "u: a,b at 2",
@@ -40,9 +39,20 @@ const operations: Record<string, { run(broker: Broker): Promise<unknown>; betwee
     after: `c: a,b at 2; ${ORIGINAL}`,
   },
   "a restore to a time": {
-    run: ({ recovery }) => recovery.clone({ ...clone, newName: "t", timeMs: 1 }),
-    between: [ORIGINAL, "", "t: a at undefined"],
+    run: ({ recovery }) => recovery.clone({ ...clone, newName: "t", replaces: true, timeMs: 1 }),
+    between: [ORIGINAL],
     after: "t: a at 1",
+  },
+  "an undelete in the place of a recreated topic": {
+    async run(broker) {
+      const { topics, recovery } = broker;
+      if ((await recovery.deleted()).length === 0) await topics.delete(topics.get("t")!);
+      if (!topics.get("t")) await createDefaultTopic(broker, "t");
+      const [{ topicId }] = await recovery.deleted();
+      await recovery.undelete({ topic: "t", topicId, newName: "t", replaces: true, movesGroup: () => true });
+    },
+    between: ["", "t:  at undefined"],
+    after: ORIGINAL,
   },
 };
 
@@ -90,7 +100,8 @@ async function fill(broker: Broker): Promise<void> {
 }
 
 async function pictureOf({ topics, partitions, groups }: Broker): Promise<string> {
-  const pictures = await Array.fromAsync(topics.all(), async ({ name, topicId }) => {
+  const pictures = await Array.fromAsync(topics.all(), async ({ name, topicId, isSealed }) => {
+    assert.ok(!isSealed, `${name} is still sealed`);
     const log = await partitions.get(name, 0)!.log() as PartitionLog;
     const read = await log.read({ offset: 0, maxBytes: 1000, minOneBatch: true, limit: "highWatermark" });
     const committed = groups.of("g").offsetsOf("g")?.ofTopic(name).find((one) => one.topicId === topicId);

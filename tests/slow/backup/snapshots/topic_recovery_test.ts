@@ -138,7 +138,7 @@ Deno.test("topics undelete of a reused name requires --as or --replace, and work
   await fails(wire, "topics undelete t", /choose one with --id/);
   await fails(wire, `topics undelete t --id ${ids[0]}`, /already exists: .*--as NAME.*--replace/);
   await fails(wire, `topics undelete t --id ${ids[0]} --as ../x`, /characters other than/);
-  await ok(wire, `topics undelete t --id ${ids[0]} --replace`);
+  await ok(wire, `topics undelete t --id ${ids[0]} --replace --yes`);
   await ok(wire, `topics undelete t --id ${ids[2]} --as u`);
   assert.deepEqual([await valuesOf(wire, "t"), await valuesOf(wire, "u")], ["first", "third"]);
   assert.deepEqual([await offsetOf(wire, "g"), await offsetOf(wire, "g", "u")], [0, 2]);
@@ -154,7 +154,7 @@ Deno.test("topics restore --to-datetime picks the topic that had the name at tha
   await wire.createTopic("t");
   await append("recreated");
   await ok(wire, "snapshots create");
-  await ok(wire, "topics undelete t --replace");
+  await ok(wire, "topics undelete t --replace --yes");
   for (const [values, timeMs] of Object.entries(times)) {
     await ok(wire, `topics restore t --to-datetime ${new Date(timeMs).toISOString()} --execute`);
     assert.equal(await valuesOf(wire, "t"), values);

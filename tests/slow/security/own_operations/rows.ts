@@ -183,6 +183,12 @@ export const API_ROWS: Readonly<Record<OperationName, readonly Row[]>> = {
   RestoreTopic: [
     copies("restored", "orders", { url: null, backup: null }, administers),
     copies("restored-settings", "orders", { url: null, backup: null, configs }, configures("restored-settings")),
+    copies(
+      "restored-offsets",
+      "orders",
+      { url: null, backup: null, groups: ["billing"] },
+      { writes: [WRITE.cluster(), WRITE.offsets("billing"), WRITE.offsetsIn("restored-offsets")] },
+    ),
     copies("clone", "clone", { url: null, backup: null, replaces: true }, replaces("clone")),
   ],
   // The routes have their rows in `http_test.ts` and `tenants_test.ts` of `tests/slow/registry`.

@@ -1,23 +1,30 @@
 /** Backups. */
 
-import * as z from "zod";
-import { text } from "../../../../operations/declaration.ts";
+import { flag, text } from "../../../../operations/declaration.ts";
+import { endOffsets } from "../../../../operations/recovery.ts";
 import { planBackup, planVerification } from "../../../operations/changes/backup.ts";
-import { planCopy } from "../../../operations/changes/recovery.ts";
 import { backupHealth } from "../../../operations/health.ts";
 import { change, query, textsByName } from "./operation.ts";
-
-const acceptsLosses = z.boolean().default(false);
+import { planCopyFor } from "./snapshots.ts";
 
 export const backup = {
   backup: query({}, (_, client) => backupHealth(client)),
-  runBackup: change({ acceptsLosses }, (params, client) => planBackup(client, params)),
+  runBackup: change({ acceptsLosses: flag }, (params, client) => planBackup(client, params)),
   verifyBackup: change({ backup: text.nullable() }, (params, client) => planVerification(client, params)),
   restoreBackedUpTopic: change(
-    { backup: text.nullable(), topic: text, newName: text, settings: textsByName.optional(), acceptsLosses },
-    ({ backup, acceptsLosses, ...params }, client) => {
-      const kind = params.topic === params.newName ? "restore" : "clone";
-      return planCopy(client, { kind, ...params, from: { url: null, backup, acceptsLosses } });
+    {
+      backup: text.nullable(),
+      topic: text,
+      newName: text,
+      settings: textsByName.optional(),
+      acceptsLosses: flag,
+      isEarlier: flag,
+      endOffsets,
+    },
+    (params, client) => {
+      const { topic, newName, backup, acceptsLosses } = params;
+      const kind = topic === newName ? "restore" : "clone";
+      return planCopyFor(client, params, { ...params, kind, from: { url: null, backup, acceptsLosses } });
     },
   ),
 };

@@ -1,11 +1,15 @@
 /** Deleted topics and snapshots. */
 
 import * as z from "zod";
+import type { ClusterClient } from "../../../../network/client/cluster_client.ts";
 import { list, text } from "../../../../operations/declaration.ts";
-import { planCopy, planUndeletion } from "../../../operations/changes/recovery.ts";
+import { endOffsets } from "../../../../operations/recovery.ts";
+import type { Plan } from "../../../operations/changes/plan.ts";
+import { type Copy, planCopy, planUndeletion } from "../../../operations/changes/recovery.ts";
 import { planSnapshot, planSnapshotDeletion } from "../../../operations/changes/snapshots.ts";
 import { planTopicPurge } from "../../../operations/changes/topics.ts";
 import { listDeletedTopics, listSnapshots } from "../../../operations/snapshots.ts";
+import { bringSchemas } from "../../../schemas/copy_registry.ts";
 import { change, query, textsByName } from "./operation.ts";
 
 const deletedTopic = { topic: text, topicId: z.guid() };
@@ -13,10 +17,16 @@ const deletedTopic = { topic: text, topicId: z.guid() };
 /** The preview shows what a snapshot lacks, and the person confirms that. */
 const acceptsLosses = true;
 
+/** Plans a copy for a dialog, whose parameters have another shape. */
+export async function planCopyFor<Params>(client: ClusterClient, params: Params, copy: Copy): Promise<Plan<Params>> {
+  const plan = await planCopy(client, copy, bringSchemas);
+  return { ...plan, pinned: { ...params, endOffsets: plan.pinned!.endOffsets } };
+}
+
 export const snapshots = {
   deletedTopics: query({}, async (_, client) => (await listDeletedTopics(client)).toReversed()),
   undeleteTopic: change(
-    { ...deletedTopic, newName: text, replaces: z.boolean().optional(), settings: textsByName.optional() },
+    { ...deletedTopic, newName: text, replaces: z.boolean().optional(), settings: textsByName.optional(), endOffsets },
     (params, client) => planUndeletion(client, params),
   ),
   purgeTopic: change(deletedTopic, (params, client) => planTopicPurge(client, params)),
@@ -35,8 +45,10 @@ export const snapshots = {
       planCopy(client, { kind: "clone", ...params, from: { snapshot, acceptsLosses } }),
   ),
   restoreTopic: change(
-    { snapshot: text, topic: text },
-    ({ snapshot, topic }, client) =>
-      planCopy(client, { kind: "restore", topic, newName: topic, from: { snapshot, acceptsLosses } }),
+    { snapshot: text, topic: text, endOffsets },
+    (params, client) => {
+      const from = { snapshot: params.snapshot, acceptsLosses };
+      return planCopyFor(client, params, { ...params, kind: "restore", newName: params.topic, from });
+    },
   ),
 };

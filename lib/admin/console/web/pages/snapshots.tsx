@@ -22,7 +22,7 @@ export function SnapshotsPage() {
       name="createSnapshot"
       input={({ name, topics }) => ({
         name: name || null,
-        topics: topics === "" ? null : topics.match(/[^\s,]+/g) ?? [""],
+        topics: topics.trim() === "" ? null : topics.match(/[^\s,]+/g) ?? [topics],
       })}
     >
       <Field label="Name" name="name" placeholder="Optional" />

@@ -28,17 +28,19 @@ function BackupActions({ backups }: BackupStatus) {
         isDangerous
         needs={needs}
         name="restoreBackedUpTopic"
-        input={({ backup, topic, newName, settings, loss }) => ({
+        input={({ backup, topic, newName, settings, earlier, loss }) => ({
           backup: backup || null,
           topic,
           newName: newName || topic,
           settings: settingsOf(settings),
+          isEarlier: Boolean(earlier),
           acceptsLosses: Boolean(loss),
         })}
       >
         <Field label="Topic" name="topic" required />
         <Field label="New name" name="newName" placeholder="the same" />
         {which}
+        <Check label="The earlier topic of this name, which was deleted" name="earlier" />
         <OtherSettings />
         <Check label={`Continue without missing data ${LOSS}`} name="loss" />
       </Action>
