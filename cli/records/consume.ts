@@ -1,7 +1,9 @@
 /** Implements `kaas consume`. A group's offsets are committed only after their records were written to the output. */
 
+import { shortList } from "../../lib/admin/operations/changes/plan.ts";
 import { existingTopics } from "../../lib/admin/operations/partitions.ts";
 import { addJsonLine } from "../../lib/admin/records/json_lines.ts";
+import { Selection } from "../../lib/admin/records/selection.ts";
 import { RegistryClient } from "../../lib/admin/schemas/client.ts";
 import { RecordDecoder } from "../../lib/admin/schemas/record_decoder.ts";
 import { finishesWithin, sleep, systemClock } from "../../lib/base/clock.ts";
@@ -10,13 +12,13 @@ import { counted } from "../../lib/base/counted.ts";
 import { ErrorCode } from "../../lib/base/errors.ts";
 import type { ClusterClient } from "../../lib/network/client/cluster_client.ts";
 import { LATEST, offsetsAt } from "../../lib/network/client/offsets.ts";
-import { type Position, type ReadRecord, RecordReader } from "../../lib/network/client/record_reader.ts";
+import type { Position, Range, ReadRecord } from "../../lib/network/client/record_reader.ts";
+import { partitionKey } from "../../lib/partition_state.ts";
 import { type ConnectedOptions, withCluster } from "../admin/cluster_options.ts";
 import { topicsAndPartitions } from "../admin/topic_arguments.ts";
 import type { CommandContext } from "../command_context.ts";
 import { ProgressBar } from "../progress_bar.ts";
 import type { Terminal } from "../terminal.ts";
-import type { FilterFlag } from "./filter_flag.ts";
 import { DEFAULT_FORMAT, escaping, formatPrinter, type Printer } from "./format.ts";
 import { GroupMember } from "./group_member.ts";
 import { Output, type Prepare, PRINT_MS } from "./output.ts";
@@ -54,12 +56,9 @@ export async function consume(context: CommandContext, names: readonly string[],
   let from = parsePosition(terminal, "--from", options.from ?? "start", Date.now());
   const follows = options.follow || options.wait !== undefined || (from === "end" && options.until === undefined);
   const until = follows ? null : parsePosition(terminal, "--until", options.until ?? "end", Date.now());
-  // A group's offset cannot skip some records and keep others, so there a time is only a position.
   const isInGroup = groupId !== undefined || options.shareGroup !== undefined;
-  const period = isInGroup ? null : periodOf(from, until);
-  const filter = options.filter === undefined
-    ? null
-    : new (await import("./filter_flag.ts")).FilterFlag(options.filter, terminal, options.decode === true);
+  const filtering = options.filter === undefined ? undefined : await import("./filter_flag.ts");
+  const expression = filtering?.parseFilter(options.filter!, terminal);
   const output = new Output(streams, printerOf(options, terminal), count);
   if (groupId !== undefined && names.some((name) => name.includes(":"))) {
     throw new UsageError(["--group: the group assigns the partitions; name whole topics"]);
@@ -79,30 +78,33 @@ export async function consume(context: CommandContext, names: readonly string[],
     if (options.wait !== undefined && await awaitTopics(client, names, isOver) && from === "end") from = "start";
     await refuseTimeAsOffset(client, names, "--from", from);
     await refuseTimeAsOffset(client, names, "--until", until);
-    output.prepare = preparation(client, terminal, options, { period, filter });
+    const decoder = new RecordDecoder(RegistryClient.of(client), systemClock);
+    const selection = new Selection(client, decoder, {
+      // A group's offset cannot skip some records and keep others, so there a time is only a position.
+      ...!isInGroup && { from, until },
+      filter: expression,
+      includesUncommitted: options.uncommitted,
+      keepsAllHeaders: true,
+    });
+    const filter = filtering && new filtering.FilterFlag(selection, terminal, options.decode === true);
+    const shown = presentation(decoder, terminal, options);
+    output.prepare = filter
+      ? async (record) => await filter.matches(record) ? shown(record) : null
+      : (record) => selection.isInPeriod(record) ? shown(record) : null;
     if (options.shareGroup !== undefined) {
       const member = new ShareMember(client, options.shareGroup, await topicsAndPartitions(client, names, "TOPIC"));
       await member.begin(from);
       return await consumeQueue(context, member, output, follows, isOver);
     }
-    const leaders = client.leaders();
-    const { clock } = leaders;
-    const reader = new RecordReader(
-      leaders,
-      options.uncommitted ? "read_uncommitted" : "read_committed",
-      PARTITION_BYTES,
-    );
+    const { clock } = selection.leaders;
+    const reader = selection.reader(PARTITION_BYTES);
     const member = groupId === undefined
       ? null
       : new GroupMember({ client, reader, groupId, topics: await existingTopics(client, names), from, until });
     let signal: string | null = null;
     void context.nextStopSignal().then((name) => signal = name);
-    if (member === null) {
-      // A record of the period may come after any number of later ones.
-      const end = period !== null && period.untilMs < Infinity ? "end" : until;
-      await reader.assign(await topicsAndPartitions(client, names, "TOPIC"), from, end);
-    }
-    const toRead = Math.min(reader.remaining, period || filter ? Infinity : count);
+    if (member === null) await selection.assign(reader, await topicsAndPartitions(client, names, "TOPIC"));
+    const toRead = Math.min(reader.remaining, selection.takesAll ? count : Infinity);
     const bar = new ProgressBar(terminal, clock, member === null ? toRead : Infinity);
     const assignedByMs = follows ? Infinity : clock.monotonicMs() + client.timeoutMs;
     /** Waits for `printing`, and keeps sending heartbeats. Returns false if the output stays blocked after a signal. */
@@ -141,6 +143,7 @@ export async function consume(context: CommandContext, names: readonly string[],
     } finally {
       bar.end();
       filter?.report();
+      if (output.count < count) reportHeldBack(terminal, reader.ranges);
       await member?.leave();
     }
   });
@@ -168,16 +171,15 @@ async function awaitTopics(client: ClusterClient, names: readonly string[], isOv
   return atFirst === wanted.length;
 }
 
-/** Times in ms since 1970. The end is exclusive. */
-interface Period {
-  readonly fromMs: number;
-  readonly untilMs: number;
-}
-
-/** Returns null if neither position is a time. */
-function periodOf(from: Position, until: Position | null): Period | null {
-  const [fromMs, untilMs]: (number | undefined)[] = [from, until].map((position) => Object(position).timeMs);
-  return (fromMs ?? untilMs) === undefined ? null : { fromMs: fromMs ?? -Infinity, untilMs: untilMs ?? Infinity };
+/** Without this note, an export or a search would look complete. */
+function reportHeldBack(terminal: Terminal, ranges: readonly Readonly<Range>[]): void {
+  const held = ranges.filter(({ heldBack }) => heldBack);
+  if (held.length === 0) return;
+  const total = counted(held.reduce((sum, { heldBack }) => sum + heldBack!, 0), "record");
+  terminal.err(
+    `Note that an open transaction holds back up to ${total} of ${shortList(held.map(partitionKey)).join(", ")}. ` +
+      "See kaas transactions list, or read them with --uncommitted.\n",
+  );
 }
 
 function printerOf({ json, nested, raw, format = DEFAULT_FORMAT }: ConsumeOptions, terminal: Terminal): Printer {
@@ -187,24 +189,17 @@ function printerOf({ json, nested, raw, format = DEFAULT_FORMAT }: ConsumeOption
   return isEscaping ? escaping(printer) : printer;
 }
 
-/** Selects records, and then decodes them. */
-function preparation(
-  client: ClusterClient,
+/** Decodes a record, or marks it with its schemas. */
+function presentation(
+  decoder: RecordDecoder,
   terminal: Terminal,
   { decode, raw, json, nested }: ConsumeOptions,
-  { period, filter }: { period: Period | null; filter: FilterFlag | null },
 ): Prepare {
-  const decoder = new RecordDecoder(RegistryClient.of(client), systemClock);
   // JSON lines are for exact copies.
   const isForLines = Boolean(json || nested);
   const undecoded: Prepare = isForLines ? marking(decoder, terminal) : (record) => record;
   const isDecoded = decode || !(raw || isForLines);
-  const shown = isDecoded ? decoding(decoder, terminal, { isStrict: decode === true, isForLines }) : undecoded;
-  const matching: Prepare = filter === null
-    ? shown
-    : async (record) => await filter.matches(record, decoder) ? shown(record) : null;
-  if (period === null) return matching;
-  return (record) => record.timestamp >= period.fromMs && record.timestamp < period.untilMs ? matching(record) : null;
+  return isDecoded ? decoding(decoder, terminal, { isStrict: decode === true, isForLines }) : undecoded;
 }
 
 /** An offset beyond all ends would mean the end. But one that is also a time of this century was meant as that time. */

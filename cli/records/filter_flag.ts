@@ -1,9 +1,7 @@
 /** `kaas consume --filter`, with the expressions of the console. */
 
-import { decodeRecord } from "../../lib/admin/records/content.ts";
-import { FieldSurvey } from "../../lib/admin/records/field_survey.ts";
 import { expressionFilter, type RecordFilter } from "../../lib/admin/records/filter.ts";
-import type { RecordDecoder } from "../../lib/admin/schemas/record_decoder.ts";
+import type { Selection } from "../../lib/admin/records/selection.ts";
 import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
 import { counted } from "../../lib/base/counted.ts";
 import { parseInstant } from "../../lib/base/time_text.ts";
@@ -27,20 +25,18 @@ export function parseFilter(expression: string, terminal: Terminal): RecordFilte
 
 /** Matches records, and reports those that it leaves out without having understood them. */
 export class FilterFlag {
-  readonly #survey: FieldSurvey;
   #undecoded = 0;
 
-  /**
-   * @param isStrict whether such a record is a failure
-   * @throws {UsageError}
-   */
-  constructor(expression: string, private readonly terminal: Terminal, private readonly isStrict: boolean) {
-    this.#survey = new FieldSurvey(parseFilter(expression, terminal));
-  }
+  /** @param isStrict whether such a record is a failure */
+  constructor(
+    private readonly selection: Selection,
+    private readonly terminal: Terminal,
+    private readonly isStrict: boolean,
+  ) {}
 
   /** @throws {CommandFailure} */
-  async matches(record: ReadRecord, decoder: RecordDecoder): Promise<boolean> {
-    const verdict = this.#survey.judge(record.topic, await decodeRecord(record, decoder));
+  async matches(record: ReadRecord): Promise<boolean> {
+    const { verdict } = await this.selection.judge(record);
     if (typeof verdict === "boolean") return verdict;
     const problem = problemText(record, verdict.reason);
     if (this.isStrict) throw new CommandFailure(problem);
@@ -50,7 +46,7 @@ export class FilterFlag {
 
   /** Says why records may be missing from the output. */
   report(): void {
-    for (const { text } of this.#survey.gaps()) this.terminal.err(`Note that ${text}.\n`);
+    for (const { text } of this.selection.survey!.gaps()) this.terminal.err(`Note that ${text}.\n`);
     if (this.#undecoded === 0) return;
     this.terminal.err(
       `The filter left out ${counted(this.#undecoded, "record")} that could not be decoded or compared.\n`,

@@ -26,6 +26,8 @@ export const measurements = {
       stillOf: list(string).default([]),
     },
     output: z.object({
+      /** The principal that has asked. With a certificate or a token, the client cannot tell it. */
+      caller: string,
       /** This broker's part of the traffic of the last seconds. Idle topics are left out. */
       topics: rows({ topic: string, ...rates, recordsInPerSecond: number }),
       /** The latest partitions that moved to this broker, oldest first. `atMs` is when it had opened them. */
@@ -61,8 +63,8 @@ export const measurements = {
       }),
       /** Oldest first. Only from the coordinator, and only for a caller who may describe all of the group's topics. */
       lagHistory: rows({ atMs: number, ...lag }),
-      /** For how long each offset has not moved, in those of the groups that this broker coordinates. */
-      still: rows({ groupId: string, partitions: rows({ ...partition, stillMs: number }) }),
+      /** Since when each offset has not moved, and has not been committed, in the groups that this broker coordinates. */
+      still: rows({ groupId: string, partitions: rows({ ...partition, stillMs: number, silentMs: number }) }),
     }),
     needs: nothing,
   }),

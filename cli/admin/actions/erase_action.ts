@@ -2,7 +2,7 @@
 
 import { type Erasure, planErasure } from "../../../lib/admin/operations/changes/erase_records.ts";
 import type { Planner } from "../../../lib/admin/operations/changes/plan.ts";
-import { searchFor } from "../../../lib/admin/records/matching_offsets.ts";
+import { matchingOffsets } from "../../../lib/admin/records/matching_offsets.ts";
 import { RegistryClient } from "../../../lib/admin/schemas/client.ts";
 import { RecordDecoder } from "../../../lib/admin/schemas/record_decoder.ts";
 import { systemClock } from "../../../lib/base/clock.ts";
@@ -35,7 +35,12 @@ export async function erase(context: CommandContext, names: readonly string[], o
     const planner: Planner<Erasure> = (params) =>
       withProgress(
         context.terminal,
-        (onProgress) => planErasure(client, params, filter && searchFor({ filter, decoder, onProgress })),
+        (onProgress) =>
+          planErasure(
+            client,
+            params,
+            filter && ((open) => matchingOffsets(client, open, { filter, decoder, onProgress })),
+          ),
       );
     const targets = keys.map((key) => ({ ...key, offsets }));
     printOutcome(context, options, await outcomeOf(context, options, client, planner, { targets }));

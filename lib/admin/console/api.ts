@@ -7,6 +7,9 @@ import type { Output as BrokerOutput } from "../../operations/table.ts";
 import type { Acl, AclOperation, ResourceKind } from "../../security/authorization/acl.ts";
 import type { RecoveryChanges, RecoveryQueries } from "./recovery_api.ts";
 
+/** What a person has been shown of the cluster. */
+export type Basis = readonly { name: string; value: string | null }[];
+
 /** Operations that change nothing. */
 export interface Queries extends RecoveryQueries {
   account(input: Nothing): Account;
@@ -20,11 +23,11 @@ export interface Queries extends RecoveryQueries {
   offsets(input: { topic: string; partitions: number[] }): OffsetRange[];
   settings(input: SettingsOwner): readonly Setting[];
   search(input: Search): SearchStep;
-  message(input: TopicPartition & { offset: number } & Pick<Search, "isDownload">): Message;
+  message(input: TopicPartition & { offset: number } & Pick<Search, "topicId" | "isDownload">): Message;
   /** `missing` has the brokers that could not list theirs. */
   clients(input: Nothing): { clients: readonly Client[]; missing: readonly number[] };
   /** Not complete while a coordinator does not respond, or is being replaced. */
-  groups(input: Nothing): { all: GroupSummary[]; isComplete: boolean };
+  groups(input: Nothing): { all: (GroupSummary & { isMeasured: boolean })[]; isComplete: boolean };
   group(input: { group: string }): Group;
   /** What the coordinator has measured lately, oldest first. */
   lagHistory(input: { group: string }): { atMs: number; lag: number; lagSeconds: number | null }[];
@@ -60,7 +63,7 @@ export interface Changes extends RecoveryChanges {
   /** A target without offsets is searched. A preview pins the offsets, and what it may have missed. */
   eraseRecords: {
     targets: (Partitions & { topicId?: string | undefined; offsets?: number[] })[];
-    search?: Pick<Search, "filter" | "filterIn" | "from" | "at" | "timeZone" | "nowMs">;
+    search?: SearchForm;
     gaps?: { undecodedRecords: number; reasons: string[] };
   };
   alterSetting: SettingsOwner & { setting: string; value: string | null };
@@ -89,10 +92,10 @@ export interface Preview {
   effects: readonly string[];
   params: object;
   /** Goes back with the confirmation. A preview with an `estimate` gets old by itself. */
-  state: { digest: string; estimate: number | null };
+  state: { basis: Basis; digest: string; estimate: number | null };
   /** Goes back in the header `kaas-confirmation`. Any broker's console answers a repeated ID with the first outcome. */
   id: string;
-  /** How it differs from the preview whose state was sent along. */
+  /** How it differs from the `state` that was sent along. After an edit, that has only a `basis`. */
   changes: readonly string[];
 }
 
@@ -103,8 +106,10 @@ export interface Outcome {
   warnings: readonly string[];
   /** Whether it may have done more than it says, because an answer was lost. */
   isInDoubt?: boolean | undefined;
-  /** Whether the lines are meant to be filed. */
-  isReceipt?: boolean | undefined;
+  /** Tells the server's outcome from one that the page has made up for lack of an answer. */
+  isAnswer?: true;
+  /** If the lines are meant to be filed: the name of that file. */
+  receiptName?: string | undefined;
 }
 
 /** A permission. Without a name, on any topic. */
@@ -150,13 +155,18 @@ export interface Rates {
   messagesIn: number;
 }
 
-export type BrokerState = "up" | "draining" | "drained" | "stopped" | "down";
-export type Verdict = "healthy" | "degraded" | "unavailable";
+export type BrokerState = "up" | "draining" | "drained" | "stopping" | "stopped" | "down";
+
+export interface Reason {
+  verdict: "healthy" | "degraded" | "unavailable";
+  check: string;
+  nodeIds: number[];
+  text: string;
+}
 
 /** What `kaas health` prints. */
 export interface Health {
-  verdict: Verdict;
-  reasons: { verdict: Verdict; nodeIds: number[]; text: string }[];
+  reasons: Reason[];
   brokers: {
     nodeId: number;
     state: BrokerState;
@@ -166,7 +176,7 @@ export interface Health {
     connections: number | null;
     addresses: readonly string[];
   }[];
-  warnings: { nodeIds: number[]; atMs: number; level: string; message: string; details: string; count: number }[];
+  warnings: (BrokerOutput<"DescribeHealth">["warnings"][number] & { nodeIds: number[] })[];
 }
 
 export interface Quota {
@@ -199,6 +209,10 @@ export interface Move extends TopicPartition {
 }
 
 export interface Cluster {
+  /** How many partitions have no leader that responds. */
+  unavailable: number;
+  /** What these figures mean for the verdict. */
+  reasons: Reason[];
   brokers: Broker[];
   /** `leaders` has the node id for each partition, or -1. */
   topics: { name: string; leaders: number[] }[];
@@ -237,6 +251,8 @@ export interface Folder {
 
 export interface Volume {
   folders: Folder[];
+  /** What these figures mean for the verdict. */
+  reasons: Reason[];
 }
 
 /** A limit of -1 means none. `bytes` is per partition. */
@@ -260,6 +276,9 @@ export interface TopicSummary {
 }
 
 export interface Topic extends TopicSummary {
+  topicId: string;
+  /** Which topic this is, for the dialogs of its page. */
+  basis: Basis;
   /** Changes when records of any topic have been erased. */
   erasures: number;
   rights: Right[];
@@ -278,6 +297,8 @@ export interface Setting {
   readOnly: boolean;
   hasEffect: boolean;
   documentation: string | null;
+  /** The value, for the dialog that changes it. */
+  basis: Basis;
 }
 
 /** A key, a value or a header's value. */
@@ -311,9 +332,8 @@ export interface OffsetRange {
   end: number;
 }
 
-export interface Search {
-  topic: string;
-  partition: number | null;
+/** What a person has asked for in each partition. */
+export interface SearchForm {
   from: "newest" | "oldest" | "offset" | "time" | "live";
   /** The offset or the time. */
   at: number;
@@ -323,6 +343,9 @@ export interface Search {
   timeZone?: string | undefined;
   /** That of the first step, so that "5m ago" means the same in all. */
   nowMs?: number | undefined;
+}
+
+export interface Search extends SearchForm, Partitions {
   /** The most messages that this step returns. */
   limit: number;
   /** That of the first step. The offsets of a search mean nothing in another topic of the same name. */

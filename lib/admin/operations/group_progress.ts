@@ -4,6 +4,7 @@ import { mapLimited } from "../../base/async/map_limited.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import type { Int64 } from "../../base/int64.ts";
 import type { TopicPartition } from "../../base/topic_partition.ts";
+import { LONG_WAIT_MS } from "../../broker/partitions/arrival_times.ts";
 import { BrokerRefusal, isDenial } from "../../network/client/broker_refusal.ts";
 import type { ClusterClient } from "../../network/client/cluster_client.ts";
 import { partitionKey } from "../../partition_state.ts";
@@ -12,15 +13,16 @@ import { type SharePosition, sharePositions } from "./queues/share_offsets.ts";
 import { type BrokerStatus, brokerStatus, nullIfUnreachable, type PartitionUsage, probePartitions } from "./status.ts";
 import { sumIfKnown } from "./topic_usage.ts";
 
-/** Longer than any common interval between commits: Kafka Streams has 30 s, and Kafka Connect 60 s. */
-const PATIENCE_SECONDS = 90;
+const PATIENCE_SECONDS = LONG_WAIT_MS / 1000;
+/** A consumer that assigns its partitions itself is no member. It counts as connected for this long after a commit. */
+const CONNECTED_SECONDS = 30;
 const ASKED_AT_ONCE = 16;
 
 /**
  * - `behind`: records wait, but not yet for long.
  * - `slow`: records have waited for long, though the offsets move.
  * - `stuck`: a record has waited for long, and the offset before it does not move.
- * - `stopped`: the same in a group without members.
+ * - `stopped`: the same in a group without members, in which nobody repeats the commit either.
  * - `no commit`: a member has a partition with records, and the group has never committed there. Nothing tells whether
  *   the member is blocked, or has begun at the end.
  * - `out of range`: an offset lies beyond the end of its partition, so a member that starts there is reset.
@@ -34,7 +36,11 @@ export interface Lag {
   readonly lagSeconds: number | null;
   /** For how long the offset has not moved, where there is lag. Not known of share groups. */
   readonly stillSeconds: number | null;
+  /** For how long it has not been committed, not even again. */
+  readonly silentSeconds?: number | undefined;
 }
+
+type Stillness = Pick<Lag, "stillSeconds" | "silentSeconds">;
 
 /**
  * - `committed`: the group has an offset in the partition.
@@ -76,7 +82,8 @@ export async function measuredPositions(
   return groups.map(({ groupId }, at) =>
     lags[at].map((one) => ({
       ...one,
-      stillSeconds: one.lag ? still.get(groupId)?.get(partitionKey(one)) ?? null : null,
+      stillSeconds: null,
+      ...one.lag ? still.get(groupId)?.get(partitionKey(one)) : {},
     }))
   );
 }
@@ -105,18 +112,25 @@ function membersOf(client: ClusterClient, groupId: string): Promise<DescribedGro
 }
 
 /** Only a group's coordinator answers for it. */
-async function stillSecondsOf(client: ClusterClient, stillOf: string[]): Promise<Map<string, Map<string, number>>> {
+async function stillSecondsOf(client: ClusterClient, stillOf: string[]): Promise<Map<string, Map<string, Stillness>>> {
   const nodeIds = stillOf.length === 0 ? [] : await client.nodeIds();
   const statuses = await Promise.all(nodeIds.map((id) => nullIfUnreachable(brokerStatus(client, id, { stillOf }))));
   return stillSecondsIn(statuses);
 }
 
 /** Returns for how long offsets have not moved, by group and partition. */
-export function stillSecondsIn(statuses: readonly (BrokerStatus | null)[]): Map<string, Map<string, number>> {
+export function stillSecondsIn(statuses: readonly (BrokerStatus | null)[]): Map<string, Map<string, Stillness>> {
   return new Map(
     statuses.flatMap((status) => status?.still ?? []).map((
       { groupId, partitions },
-    ) => [groupId, new Map(partitions.map((one) => [partitionKey(one), one.stillMs / 1000]))]),
+    ) => [
+      groupId,
+      new Map(
+        partitions.map((
+          one,
+        ) => [partitionKey(one), { stillSeconds: one.stillMs / 1000, silentSeconds: one.silentMs / 1000 }]),
+      ),
+    ]),
   );
 }
 
@@ -148,10 +162,18 @@ export function verdictOf(
 
 /** Judges a group by its worst partition. Returns null if that cannot be told. */
 export function progressOf(state: string, partitions: readonly Lag[]): Progress | null {
-  const waiting = partitions.filter(({ lag, lagSeconds }) => lag && (lagSeconds ?? 0) >= PATIENCE_SECONDS);
+  // After a move, the new leader cannot tell the wait of a record whose timestamp is ahead. Then the offset alone counts.
+  const waiting = partitions.filter(({ lag, lagSeconds, stillSeconds }) =>
+    lag && (lagSeconds ?? stillSeconds ?? 0) >= PATIENCE_SECONDS
+  );
   const isEmpty = state === "Empty";
-  if (waiting.some(({ stillSeconds }) => stillSeconds === null ? isEmpty : stillSeconds >= PATIENCE_SECONDS)) {
-    return isEmpty ? "stopped" : "stuck";
+  const standing = waiting.filter(({ stillSeconds }) =>
+    stillSeconds === null ? isEmpty : stillSeconds >= PATIENCE_SECONDS
+  );
+  if (standing.length > 0) {
+    return isEmpty && standing.every(({ silentSeconds = Infinity }) => silentSeconds > CONNECTED_SECONDS)
+      ? "stopped"
+      : "stuck";
   }
   const { lag, lagSeconds } = totalLag(partitions);
   if (lag === null) return null;

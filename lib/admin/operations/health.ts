@@ -5,10 +5,10 @@ import { counted } from "../../base/counted.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import { SHORT_OF_SPACE } from "../../base/observability/health.ts";
 import { sizeText } from "../../base/text_table.ts";
-import { brokerRows, stateOfBroker } from "../../cluster/membership/cluster_report.ts";
+import { type BrokerRow, brokerRows, stateOfBroker } from "../../cluster/membership/cluster_report.ts";
 import { brokerIdOf } from "../../cluster/membership/worker_ids.ts";
 import { BrokerRefusal, isDenial } from "../../network/client/broker_refusal.ts";
-import { ClusterClient, type TopicMetadata } from "../../network/client/cluster_client.ts";
+import type { ClusterClient, TopicMetadata } from "../../network/client/cluster_client.ts";
 import type { Input, Output } from "../../operations/table.ts";
 import { call, OtherRelease } from "./call.ts";
 import { servedBrokers } from "./served_cluster.ts";
@@ -74,30 +74,22 @@ export function describeHealth(
   return call(client, "DescribeHealth", wanted, { subject: `broker ${nodeId}`, to: nodeId });
 }
 
-/**
- * Assesses the cluster. The worst reason and the latest warning come first.
- * @throws {BrokerRefusal | CommandFailure}
- */
-export async function clusterHealth(client: ClusterClient) {
-  const { topics, controllerId, brokers: listed } = await client.metadata(null);
-  const nodes = await servedBrokers(client);
-  const up = nodes.filter(({ state }) => state === "up");
-  // During a rolling upgrade, a broker of the other release serves clients, but tells nothing.
-  const others = new Map<number, string>();
-  const ask = (nodeId: number) =>
-    describeHealth(client, nodeId).catch((error) => {
-      if (error instanceof OtherRelease) others.set(nodeId, error.message);
-      throw error;
-    });
-  const answers = await Promise.all(up.map(({ nodeId }) => nullIfUnreachable(ask(nodeId))));
-  const reports = answers.flatMap((answer, at) => answer === null ? [] : { ...answer, nodeId: up[at].nodeId });
-  const answering = new Set([...reports.map(({ nodeId }) => nodeId), ...others.keys()]);
+function reasonOf(verdict: HealthReason["verdict"], check: string, nodeId: number | null, text: string): HealthReason {
+  const nodeIds = nodeId === null ? [] : [brokerIdOf(nodeId)];
+  return { verdict, check, nodeId: nodeIds.at(0) ?? null, nodeIds, text };
+}
 
+/**
+ * Judges which partitions and brokers serve clients: the checks `partitions` and `brokers`.
+ * @param answering the node IDs of those that respond
+ */
+export function availability(
+  { topics, brokers: listed }: Awaited<ReturnType<ClusterClient["metadata"]>>,
+  nodes: readonly BrokerRow[],
+  answering: ReadonlySet<number>,
+): { unavailable: number; reasons: HealthReason[] } {
   const reasons: HealthReason[] = [];
-  const add = (verdict: HealthReason["verdict"], check: string, nodeId: number | null, text: string) => {
-    const nodeIds = nodeId === null ? [] : [brokerIdOf(nodeId)];
-    reasons.push({ verdict, check, nodeId: nodeIds.at(0) ?? null, nodeIds, text });
-  };
+  const add = (...reason: Parameters<typeof reasonOf>) => reasons.push(reasonOf(...reason));
   const partitions = topics.filter(({ isInternal }) => !isInternal).flatMap(({ partitions }) => partitions);
   const offline = partitions.filter(({ leaderId }) => !answering.has(leaderId)).length;
   if (offline > 0) {
@@ -114,6 +106,35 @@ export async function clusterHealth(client: ClusterClient) {
       : `is down; if it is gone for good, run kaas forget ${brokerIdOf(nodeId)}`;
     add(coordinators ? "unavailable" : "degraded", "brokers", nodeId, `broker ${nodeId} ${what}`);
   }
+  for (const row of brokerRows(nodes)) {
+    const state = row.isStopping ? "stopping" : stateOfBroker(row);
+    if (/drain|stopping/.test(state)) add("healthy", "brokers", row.nodeId, `broker ${row.nodeId} is ${state}`);
+  }
+  return { unavailable: offline, reasons };
+}
+
+/**
+ * Assesses the cluster. The worst reason and the latest warning come first.
+ * @throws {BrokerRefusal | CommandFailure}
+ */
+export async function clusterHealth(client: ClusterClient) {
+  const metadata = await client.metadata(null);
+  const { topics, controllerId } = metadata;
+  const nodes = await servedBrokers(client);
+  const up = nodes.filter(({ state }) => state === "up");
+  // During a rolling upgrade, a broker of the other release serves clients, but tells nothing.
+  const others = new Map<number, string>();
+  const ask = (nodeId: number) =>
+    describeHealth(client, nodeId).catch((error) => {
+      if (error instanceof OtherRelease) others.set(nodeId, error.message);
+      throw error;
+    });
+  const answers = await Promise.all(up.map(({ nodeId }) => nullIfUnreachable(ask(nodeId))));
+  const reports = answers.flatMap((answer, at) => answer === null ? [] : { ...answer, nodeId: up[at].nodeId });
+  const answering = new Set([...reports.map(({ nodeId }) => nodeId), ...others.keys()]);
+
+  const { reasons } = availability(metadata, nodes, answering);
+  const add = (...reason: Parameters<typeof reasonOf>) => reasons.push(reasonOf(...reason));
   for (const [nodeId, text] of others) add("degraded", "release", nodeId, `not checked: ${text}`);
   const problems = reports.flatMap(({ nodeId, problems }) => problems.map((one) => ({ ...one, nodeId })));
   // Brokers share the volume, but each has its own figures for it, which follow the colon.
@@ -147,9 +168,6 @@ export async function clusterHealth(client: ClusterClient) {
     const connections = workers.length === 0 ? null : workers.reduce((sum, one) => sum + one.connections, 0);
     return { nodeId, state: stateOfBroker(row), version, uptimeMs, partitions, connections, addresses };
   });
-  for (const { nodeId, state } of brokers) {
-    if (state === "draining" || state === "drained") add("healthy", "brokers", nodeId, `broker ${nodeId} is ${state}`);
-  }
   reasons.sort((a, b) => verdicts.indexOf(b.verdict) - verdicts.indexOf(a.verdict));
   const logged = reports.flatMap(({ nodeId, warnings }) => warnings.map((one) => ({ nodeId, ...one })))
     .sort((a, b) => b.atMs - a.atMs);

@@ -149,7 +149,7 @@ export class LogProbe {
     return timestamp < 0 ? -1 : this.#ageOf(partition, first, timestamp);
   }
 
-  /** Keeps the timestamp of an offset, and returns for how long its record has waited. */
+  /** Keeps the timestamp of an offset, and returns for how long its record has waited, or -1. */
   #ageOf(partition: Partition, offset: number, timestamp: number): number {
     const known = this.#timestamps.get(partition) ?? new Map<number, number>();
     this.#timestamps.set(partition, known);
@@ -159,7 +159,7 @@ export class LogProbe {
     const { clock } = this.options;
     const waitedMs = partition.arrivalTimes.waitedMs(offset, clock.wallMs() - timestamp, clock.monotonicMs());
     // 0 would say that no record waits, and a timestamp may lie in the future.
-    return Math.max(1, Math.round(waitedMs));
+    return waitedMs === null ? -1 : Math.max(1, Math.round(waitedMs));
   }
 
   /** Returns the timestamp of the first record from an offset on: null if there is none, -1 if it is unknown. */

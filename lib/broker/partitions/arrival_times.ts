@@ -6,6 +6,8 @@
 /** Records that arrive within this time share a window. */
 const WINDOW_MS = 5000;
 const MAX_WINDOWS = 32;
+/** A wait is long from here on. That is more than any common interval between commits: Kafka Connect has 60 s. */
+export const LONG_WAIT_MS = 90_000;
 
 /** Records from `offset` up to that of the next window arrived between two monotonic times. */
 interface Window {
@@ -35,11 +37,15 @@ export class ArrivalTimes {
     windows[at].lastMs = windows.splice(at + 1, 1)[0].lastMs;
   }
 
-  /** Returns for how long a record has waited. That is its age, unless it is known to have arrived at another time. */
-  waitedMs(offset: number, ageMs: number, nowMs: number): number {
+  /**
+   * Returns for how long a record has waited. That is its age, unless it is known to have arrived at another time.
+   * Returns null if nothing tells whether the wait is long.
+   */
+  waitedMs(offset: number, ageMs: number, nowMs: number): number | null {
     const window = this.#windows.findLast((one) => one.offset <= offset);
-    return window
-      ? Math.min(Math.max(ageMs, nowMs - window.lastMs), nowMs - window.firstMs)
-      : Math.max(ageMs, nowMs - this.sinceMs);
+    if (window) return Math.min(Math.max(ageMs, nowMs - window.lastMs), nowMs - window.firstMs);
+    const notedMs = nowMs - this.sinceMs;
+    // A record that was here before its own timestamp has come from a clock that is ahead.
+    return notedMs < LONG_WAIT_MS && ageMs < notedMs - WINDOW_MS ? null : Math.max(ageMs, notedMs);
   }
 }

@@ -16,6 +16,8 @@ export interface ReportedBroker {
   readonly nodeId: number;
   readonly state: "up" | "down" | "stopped";
   readonly draining: boolean;
+  /** Set while the broker hands its partitions over in order to stop. It is `draining` then, with or without an order. */
+  readonly isStopping?: true;
   readonly brokerEpoch: number;
   readonly partitions: number;
   readonly coordinators: number;
@@ -55,17 +57,24 @@ export function clusterReport(
   ];
 }
 
-/** Describes the brokers and their workers, in the order of their node ids. */
+/**
+ * Describes the brokers and their workers, in the order of their node ids.
+ * @param isDraining whether a drain is ordered. By default, the assignment tells
+ */
 export function reportBrokers(
   observations: readonly ObservedBroker[],
   assignment: Assignment | null,
-  isDraining = (nodeId: number) =>
-    assignment?.brokers.some(({ id, health, drained }) =>
-      id === brokerName(nodeId) && (drained || health === "draining")
-    ) === true,
+  isDraining?: (nodeId: number) => boolean,
 ): ReportedBroker[] {
+  // The assignment also calls a broker that stops "draining", and may do so for a moment after its end.
+  const isAssignedDraining = ({ nodeId, draining: isStopping }: BrokerRecord): boolean =>
+    assignment?.brokers.some(({ id, health, drained }) =>
+      id === brokerName(nodeId) && (drained || health === "draining" && !isStopping)
+    ) === true;
   return observations
-    .map(({ record, alive }) => reportBroker(record, assignment, { alive, draining: isDraining(record.nodeId) }))
+    .map(({ record, alive }) =>
+      reportBroker(record, assignment, { alive, draining: isDraining?.(record.nodeId) ?? isAssignedDraining(record) })
+    )
     .sort((a, b) => a.nodeId - b.nodeId);
 }
 
@@ -76,11 +85,13 @@ function reportBroker(
 ): ReportedBroker {
   const name = brokerName(record.nodeId);
   const led = (entries: Assignment["partitions"] = []) => indexOf(entries).countOf(name);
+  // A broker drains itself to shut down. That ends with its session.
+  const isStopping = record.draining && alive && !record.released;
   return {
     nodeId: record.nodeId,
     state: record.released ? "stopped" : alive ? "up" : "down",
-    // A broker drains itself to shut down. That ends with its session.
-    draining: draining || record.draining && alive && !record.released,
+    draining: draining || isStopping,
+    ...isStopping && { isStopping },
     brokerEpoch: record.epoch,
     host: record.process.host,
     addresses: record.listeners.map((listener) => `${listener.name}://${formatAddress(listener)}`),
@@ -114,7 +125,9 @@ export function brokerRows(nodes: readonly BrokerRow[]): (BrokerRow & { readonly
 /** What commands, the console, metrics and logs call a broker. A `down` broker has ended without a clean shutdown. */
 export const brokerStates = ["up", "draining", "drained", "stopped", "down"] as const;
 
-export function stateOfBroker({ state, draining, partitions, coordinators }: BrokerRow): (typeof brokerStates)[number] {
+export function stateOfBroker(
+  { state, draining, isStopping, partitions, coordinators }: BrokerRow,
+): (typeof brokerStates)[number] {
   if (state !== "up" || !draining) return state;
-  return partitions + (coordinators ?? 0) > 0 ? "draining" : "drained";
+  return isStopping || partitions + (coordinators ?? 0) > 0 ? "draining" : "drained";
 }

@@ -50,6 +50,8 @@ export interface Range extends TopicPartition {
   offset: number;
   /** Exclusive; `Infinity` when following. */
   readonly endOffset: number;
+  /** How many offsets that were asked for cannot be read until an open transaction ends. */
+  heldBack?: number;
 }
 
 type Fetched = ValueOf<typeof fetchResponse>["responses"][number]["partitions"][number];
@@ -108,19 +110,22 @@ export class RecordReader {
     const ends = await this.#offsetsAt(keys, LATEST);
     // An offset behind an open transaction is in the log, and must not be moved back.
     const logEnds = this.#isolationLevel === 0 ? ends : await offsetsAt(this.leaders, keys, LATEST);
-    const resolve = async (position: Position): Promise<number[]> => {
-      if (typeof position === "string") return position === "start" ? starts : ends;
+    const resolve = async (position: Position, atEnd: number[]): Promise<number[]> => {
+      if (typeof position === "string") return position === "start" ? starts : atEnd;
       if ("offset" in position) return keys.map(() => position.offset);
       if ("last" in position) return ends.map((end) => end - position.last);
       const found = await this.#offsetsAt(keys, Math.max(0, position.timeMs));
-      return found.map((offset, at) => offset < 0 ? ends[at] : offset);
+      return found.map((offset, at) => offset < 0 ? atEnd[at] : offset);
     };
-    const firsts = await resolve(from);
-    const lasts = until === null ? null : await resolve(until);
+    const firsts = await resolve(from, ends);
+    const lasts = await resolve(until ?? "end", logEnds);
     keys.forEach(({ topic, partition, offset }, at) => {
       const inLog = (wanted: number) => Math.max(starts[at], Math.min(wanted, logEnds[at]));
-      const endOffset = lasts === null ? Infinity : inLog(Math.min(lasts[at], ends[at]));
-      this.#ranges.add({ topic, partition, offset: inLog(offset ?? firsts[at]), endOffset });
+      const first = inLog(offset ?? firsts[at]);
+      const last = inLog(lasts[at]);
+      const endOffset = until === null ? Infinity : inLog(Math.min(last, ends[at]));
+      const heldBack = Math.max(0, last - Math.max(first, ends[at]));
+      this.#ranges.add({ topic, partition, offset: first, endOffset, heldBack });
     });
   }
 
@@ -167,6 +172,9 @@ export class RecordReader {
           else if (one.errorCode === ErrorCode.CORRUPT_MESSAGE && !this.awaitsHealing) damaged.push(key);
           else if (one.errorCode !== ErrorCode.NONE) return [{ key, errorCode: one.errorCode }];
           else if (one.records?.length) fetched.set(key, one);
+          if (key.endOffset === Infinity && this.#isolationLevel === 1 && one.errorCode === ErrorCode.NONE) {
+            key.heldBack = Math.max(0, one.highWatermark - Math.max(key.offset, one.lastStableOffset));
+          }
           return [];
         })
       );

@@ -49,8 +49,14 @@ async function reading(tab, broker) {
 async function lostAnswer(tab, broker) {
   await tab.go("Topics", "sums");
   await tab.page.route("**/api/produce", (route) => route.fetch().then(() => route.abort()));
-  await tab.act("Produce a message", { Value: "once" });
-  await tab.outcome("the change of topic sums may have been made");
+  await tab.button("Produce a message").click();
+  await tab.fill({ Value: "once" });
+  await tab.dialog.locator("[type=submit][aria-disabled=false]").click();
+  await tab.sees(/the change of topic sums may have been made.*only once/, "dialog");
+  assert.equal(await tab.dialog.getByLabel("Value", { exact: true }).inputValue(), "once");
+  await tab.page.unroute("**/api/produce");
+  await tab.confirm();
+  await tab.outcome("Wrote 1 record to sums/0, at offset 300");
   assert.equal(await startCommand(broker.bootstrap, "consume sums --from 300").output(), "once\n");
 }
 
@@ -105,7 +111,10 @@ browserTest("The console's dialogs confirm what was read", async (tab, t) => {
   await using broker = await startServed();
   await tab.page.goto(broker.url);
   await t.step("a new preview is not confirmed at once, and Back closes the dialog", () => reading(tab, broker));
-  await t.step("a lost answer closes the dialog, and is reported as such", () => lostAnswer(tab, broker));
+  await t.step(
+    "a lost answer is reported, what was typed stays, and a second try writes once",
+    () => lostAnswer(tab, broker),
+  );
   await t.step("a snapshot is restored, and that is undone", () => recovery(tab, broker));
   await t.step("a new password is typed twice", () => passwords(tab, broker));
   await t.step("a hanging transaction is found and aborted", () => hangingTransaction(tab));

@@ -28,6 +28,41 @@ browserTest("During a failover, a page says what it cannot see, and does not say
   await tab.page.getByText("Some groups are missing").waitFor({ state: "detached" });
 });
 
+browserTest("The verdict on the Cluster page never contradicts the figures beside it", async (tab) => {
+  const settings = { "broker.session.timeout.ms": "6000" };
+  await using first = await startServed({ settings, flags: ["--node-id", "0"] });
+  const join = (id) => startServed({ settings, dataFolder: first.dataFolder, flags: ["--node-id", id] });
+  await using second = await join("1");
+  await using third = await join("2");
+  await first.admin("topics create orders --partitions 6");
+  await first.admin("rebalance");
+  await tab.page.goto(first.url);
+  await tab.sees(/The cluster is.*3 of 3/);
+  await tab.page.evaluate(() => {
+    const main = document.querySelector("main");
+    globalThis.shown = new Set();
+    new MutationObserver(() => shown.add(main.textContent)).observe(main, {
+      subtree: true,
+      childList: true,
+      characterData: true,
+    });
+  });
+  await third.terminate();
+  await tab.sees("stopped", "article");
+  Deno.kill(second.pid(), "SIGSTOP");
+  try {
+    await tab.sees(/The cluster is degraded.*broker 1 is down.*Unavailable0/);
+  } finally {
+    await second.kill();
+  }
+  for (const text of await tab.page.evaluate("[...shown]")) {
+    const unavailable = Number(/Unavailable(\d+)/.exec(text)[1]);
+    assert.equal(Number(/(\d+) partitions? without a leader/.exec(text)?.[1] ?? 0), unavailable, text);
+    if (/Broker \d(down|not responding)/.test(text)) assert.doesNotMatch(text, /is healthy/);
+    assert.doesNotMatch(text, /drained|Cancel drain/, "no drain was ordered");
+  }
+});
+
 // That lasts only half a second in a real cluster.
 Deno.test("The list of groups is incomplete while a dead broker is no longer listed, and has no successor", async () => {
   const isComplete = async (leaders: Record<string, number>) => {

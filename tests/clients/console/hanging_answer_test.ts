@@ -17,7 +17,7 @@ browserTest("A confirmation whose answer hangs is sent again, or else reported",
   await tab.outcome("offset 0");
 
   await tab.page.route("**/api/produce", swallow);
-  await tab.act("Produce a message", { Value: "second" });
+  await tab.act("Produce a message", { Value: "second" }, /may have been made/);
   await tab.outcome("the change of topic sums may have been made");
   assert.equal(await startCommand(broker.bootstrap, "consume sums").output(), "first\nsecond\n");
 });

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
+import { operations } from "../../../lib/admin/console/server/thread.ts";
 import type { Message, OffsetRange, Search } from "../../../lib/admin/console/api.ts";
 import { produceLine } from "../../../lib/admin/console/web/kcat.ts";
 import { until } from "../../support/processes/broker_process.ts";
@@ -95,7 +96,7 @@ async function hostileRecords(broker: Served) {
   const large = "🧀".repeat(100_000);
   await broker.admin(`topics create ${topic} --partitions 1`);
   await broker.write(topic, [
-    { headers: [...Array(5000).fill({ key: "", value: null }), { key: "last", value: null }] },
+    { headers: [...Array(20_000).fill({ key: "", value: null }), { key: "last", value: null }] },
     { value: `{"id":${"[".repeat(100_000)}${"]".repeat(100_000)}}` },
     ...["9007199254740992", "9007199254740993"].map((id) => ({ value: `{"id":${id}}` })),
     { key: "a".repeat(251), value: large },
@@ -104,7 +105,8 @@ async function hostileRecords(broker: Served) {
   const open = async (offset: number) => (await broker.call("message", { topic, partition: 0, offset })).body;
   assert.deepEqual((await search("value.id == 9007199254740993")).messages.map(({ offset }) => offset), [3]);
   assert.match((await search("value contains key")).error!, /may have at most 250 characters/);
-  assert.deepEqual((await search('headers contains "last"')).messages, []);
+  const { messages, problem } = await search('headers contains "last"');
+  assert.deepEqual([messages, problem], [[], "it has more than 10000 headers"]);
   assert.match((await open(0)).error, /too large/);
   assert.ok((await open(4)).value.text === large);
 }
@@ -155,8 +157,7 @@ Deno.test("The console's server", async (t) => {
     ]);
   });
   await t.step("changes nothing when it is read-only", async () => {
-    const contract = await Deno.readTextFile(new URL("../../../lib/admin/console/api.ts", import.meta.url));
-    for (const name of /interface Changes .*?^\}/ms.exec(contract)![0].match(/(?<=^ {2})\w+/gm)!) {
+    for (const [name] of [...operations].filter(([, operation]) => "plan" in operation)) {
       assert.deepEqual(await broker.call(name), { status: 403, body: { error: "this console is read-only" } }, name);
     }
   });

@@ -52,11 +52,11 @@ async function topics(tab: Tab, broker: Served) {
   await tab.act("Produce a message", { Key: "k", Value: "hello", Headers: "a=b", Partition: "2" });
   await tab.go("Partitions");
   await tab.sees(/notes\/2Broker (\d)\1\d+01\d+ B/, "tr");
-  await tab.sees(/Messages1Rate/);
+  await tab.sees(/Messages \(offsets\)1Rate/);
   await tab.inspect("partitions");
   await tab.act("Delete messages", { "Before offset": "9", "Type the topic's name": "notes" }, /not in the log/);
   await tab.act("Delete messages", { "Type the topic's name": "notes" });
-  await tab.sees(/Messages0Rate/);
+  await tab.sees(/Messages \(offsets\)0Rate/);
   await tab.act("Delete notes", { "Type the topic's name": "other" }, /That is not/);
   await tab.act("Delete notes", { "Type the topic's name": "notes" });
   assert.doesNotMatch(await broker.admin("topics list"), /notes/);

@@ -156,7 +156,7 @@ browserTest("The console of secured brokers requires a login, and enforces ACLs"
     const session = await sessionOf(broker, "admin");
     assert.equal((await broker.call("deleteUser", { user: "alice" }, session)).status, 200);
     await tab.page.reload();
-    await tab.sees("Log in to kaas");
+    await tab.sees(/Log in to kaas.*when your user is deleted/);
     await broker.call("drain", { nodeId: 1 }, session);
     await until(() => /"drain requested".*"User:admin"/.test(broker.logs()), "the audit trail");
     assert.match(broker.logs(), /"drain requested".*"broker":1/);

@@ -138,10 +138,10 @@ async function sixTabs(tab, broker) {
     await page.getByText("Waiting for new messages").waitFor();
   }
   await tab.go("Topics", "ticks");
-  await tab.act("Produce a message", { Value: "tick", Headers: "a = b" });
+  await tab.act("Produce a message", { Value: "tick", Headers: "a = b " });
   await tab.outcome("Wrote 1 record to ticks/0, at offset 0");
   for (const page of others) await page.close();
-  assert.equal((await broker.search({ topic: "ticks" })).messages[0].headers[0][1].text, "b");
+  assert.equal((await broker.search({ topic: "ticks" })).messages[0].headers[0][1].text, " b ");
 }
 
 async function replacedTopic(tab, broker) {

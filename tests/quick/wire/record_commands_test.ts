@@ -96,7 +96,9 @@ Deno.test("kaas consume obeys --from and --until, and prints uncommitted records
     if (commits !== null) assert.equal(await producer.end(commits), 0);
     await until(async () => !(await says("admin transactions list")).includes("Prepare"), "the marker");
   }
-  assert.equal(await says("consume x -f %v"), "b");
+  const held = startCommand(`127.0.0.1:${wire.port}`, "consume x -f %v\\n");
+  assert.match((await held.ended).err, /open transaction holds back up to 1 record of x\/0/);
+  assert.deepEqual(held.lines(), ["b"]);
   assert.equal(await says("consume x -f %v --uncommitted -g g"), "abcd");
   assert.equal(await says("consume x -g g"), "");
   assert.equal(await says("consume x -g g --uncommitted"), "", "the open transaction has not set the group back");

@@ -119,12 +119,14 @@ Deno.test("kaas erase", async (t) => {
     const node = client.node.bind(client);
     let calls = 0;
     client.node = (nodeId, request, response, value) =>
-      /^(EraseRecords|FinishErasure)/.test(request.name) && calls++ % 3 < 2
-        ? Promise.resolve({ errorCode: 0, errorMessage: null, isDone: false, offsets: [], cutFiles: [] })
+      /^(EraseRecords|FinishErasure)/.test(value.name) && calls++ % 3 < 2
+        ? Promise.resolve({ errorCode: 0, errorMessage: null, result: null, progress: "" })
         : node(nodeId, request, response, value);
     const plan = await planErasure(client, { targets: [{ topic: "slow", partition: 0, offsets: [0] }] });
     assert.equal(plan.loss?.question, "Permanently erase 1 record?");
-    assert.deepEqual([(await plan.run(() => {})).failures, await offsetsIn("slow"), calls], [[], "1,", 12]);
+    assert.deepEqual([(await plan.run(() => {})).failures, await offsetsIn("slow")], [[], "1,"]);
+    // Three for each of four operations, and more if the real broker is not done either.
+    assert.ok(calls >= 12);
   });
 
   await t.step("kaas delete-records removes the bytes", async () => {
@@ -140,13 +142,13 @@ Deno.test("kaas erase", async (t) => {
     );
   });
 
-  await t.step("with an older broker, erasing is refused, and deleting gives no date", async () => {
+  await t.step("with Apache Kafka, erasing is refused, and deleting gives no date", async () => {
     await topicWith("older", ["finn-3", "bob"]);
     const client = site.client();
     using _ = { [Symbol.dispose]: () => client.close() };
     client.serves = () => Promise.resolve(false);
     const erasure: Erasure = { targets: [{ topic: "older", partition: 0, offsets: [0] }] };
-    await assert.rejects(planErasure(client, erasure), /is an older kaas/);
+    await assert.rejects(planErasure(client, erasure), /these brokers are not kaas/);
     const plan = await planRecordDeletion(client, { cuts: [{ topic: "older", partition: 0, offset: 1 }] });
     const { warnings, failures } = await plan.run(() => {});
     assert.match(warnings!.join("\n"), /The bytes stay.*new ones copy them again\.$/s);

@@ -138,6 +138,29 @@ Deno.test("A group that repeats its commit stays stuck under a new coordinator",
   assert.equal((await admin("groups", wire))[0].progress, "stuck");
 });
 
+Deno.test("A group stays stuck under a new leader, although its producer's clock is ahead", async () => {
+  await using wire = await skippingBroker();
+  await wire.createTopic("t");
+  await wire.append("t", batchOf(["a", "b"], { timestamp: Date.now() + 30 * MINUTE_MS }));
+  await (await join(wire, "g", "t", [0]))({ 0: { offset: 1 } });
+  wire.skip(2 * MINUTE_MS);
+  await wire.restart();
+  assert.equal((await admin("groups", wire))[0].progress, "stuck");
+});
+
+Deno.test("A consumer that is no member is stuck while it repeats its commit, and stopped afterwards", async () => {
+  await using wire = await skippingBroker();
+  await wire.createTopic("t");
+  await wire.append("t", batchOf(["a", "b"], { timestamp: Date.now() }));
+  await commit([wire], "g", "t", [1]);
+  wire.skip(2 * MINUTE_MS);
+  assert.equal((await admin("groups", wire))[0].progress, "stopped");
+  await commit([wire], "g", "t", [1]);
+  assert.equal((await admin("groups", wire))[0].progress, "stuck");
+  using server = consoleAt(wire.port);
+  await until(async () => (await server.ask("groups")).all[0].progress === "stuck", "the list's verdict");
+});
+
 clusterTest("A stopped broker counts as drained only if that was ordered", { brokerCount: 3 }, async (cluster) => {
   const [first, ...others] = cluster.brokers;
   await adminText("drain 1", first);

@@ -3,6 +3,7 @@
 import { finishesWithin, systemClock } from "../../../base/clock.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
 import { partitionKey } from "../../../partition_state.ts";
+import { OtherRelease } from "../../operations/call.ts";
 import { type BrokerStatus, brokerStatus, nullIfUnknown } from "../../operations/status.ts";
 import type { Move, Rates } from "../api.ts";
 
@@ -34,6 +35,8 @@ export class Measurements {
   moves: Move[] = [];
   readonly #latest = new Map<string, Latest>();
   readonly #silent = new Set<number>();
+  /** During a rolling upgrade, a broker of the other release serves clients, but tells nothing. */
+  readonly #ofOtherRelease = new Set<number>();
   readonly #lastMoveMs = new Map<number, number>();
 
   constructor(private readonly use: <T>(run: (client: ClusterClient) => Promise<T>) => Promise<T>) {}
@@ -54,8 +57,9 @@ export class Measurements {
       const hasAnswered = await finishesWithin(systemClock, MAX_WAIT_MS, latest.asking);
       const isLate = !hasAnswered && systemClock.monotonicMs() - latest.askedMs > SILENT_MS;
       if (isLate) latest.status = null;
-      if (isLate || (hasAnswered && latest.status === null)) this.#silent.add(nodeId);
-      else if (hasAnswered) this.#silent.delete(nodeId);
+      if (isLate || (hasAnswered && latest.status === null && !this.#ofOtherRelease.has(nodeId))) {
+        this.#silent.add(nodeId);
+      } else if (hasAnswered) this.#silent.delete(nodeId);
       if (latest.status !== null) statuses.set(nodeId, latest.status);
     }));
     return statuses;
@@ -68,7 +72,11 @@ export class Measurements {
 
   async #ask(to: number, wanted: Wanted): Promise<BrokerStatus | null> {
     const movesSinceMs = this.#lastMoveMs.get(to) ?? 0;
-    const status = await this.use((client) => brokerStatus(client, to, { ...wanted, movesSinceMs })).catch(() => null);
+    const status = await this.use((client) => brokerStatus(client, to, { ...wanted, movesSinceMs })).catch((error) => {
+      if (error instanceof OtherRelease) this.#ofOtherRelease.add(to);
+      else this.#ofOtherRelease.delete(to);
+      return null;
+    });
     const moves = (status?.moves ?? []).map(({ topic, partition, fromNodeId: from, cause, atMs, unavailableMs }) => (
       { topic, partition, from, to, cause, atMs, unavailableMs: nullIfUnknown(unavailableMs) }
     ));

@@ -121,7 +121,8 @@ function LoginPage({ schemes }: { schemes: string[] }) {
       <p class="muted">Use your Kafka credentials. You have the same permissions here as your clients.</p>
       {hadSession() && (
         <p class="warn" role="status">
-          Your session has ended. That happens when your password changes, when the broker restarts, and after 12 hours.
+          Your session has ended. That happens when your user is deleted, when your password changes or your token
+          expires, when the broker restarts, and after 12 hours.
         </p>
       )}
       {!isSecureContext && <p class="problem">This connection is not encrypted.</p>}

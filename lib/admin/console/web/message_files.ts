@@ -22,14 +22,18 @@ function csvRow({ partition, offset, timestamp, key, value, headers }: Message) 
 export interface Download {
   readonly search: Search;
   readonly scope: OffsetRange[];
+  /** How many offsets after the scope wait for open transactions. */
+  readonly heldBack: number;
   readonly format: "JSON" | "CSV";
   readonly signal: AbortSignal;
   onProgress(messages: number): void;
 }
 
 /** Returns sentences about what the file lacks or has changed. @throws {Error} */
-export async function saveMessages({ search, scope, format, signal, onProgress }: Download): Promise<string[]> {
-  const { topic } = search;
+export async function saveMessages(
+  { search, scope, heldBack, format, signal, onProgress }: Download,
+): Promise<string[]> {
+  const { topic, topicId } = search;
   const lines: string[] = [];
   const csv = new CsvFile();
   let length = csv.add(CSV_TITLES);
@@ -41,7 +45,7 @@ export async function saveMessages({ search, scope, format, signal, onProgress }
     for (const listed of step.messages) {
       const { partition, offset } = listed;
       const message = listed.line === undefined
-        ? await query("message", { topic, partition, offset, isDownload: true }, signal)
+        ? await query("message", { topic, topicId, partition, offset, isDownload: true }, signal)
         : listed;
       if (format === "JSON") lines.push(message.line!);
       length += format === "JSON" ? message.line!.length : csv.add(csvRow(message));
@@ -59,6 +63,7 @@ export async function saveMessages({ search, scope, format, signal, onProgress }
   const notes = undecoded > 0 && search.filter !== ""
     ? [`The file may lack matches, since ${counted(undecoded, "message")} could not be decoded or compared: ${problem}`]
     : [];
+  if (heldBack > 0) notes.push(`The file lacks up to ${counted(heldBack, "message")} behind an open transaction.`);
   if (format === "JSON") save(`${topic}.jsonl`, lines);
   const changes = format === "CSV" ? csv.save(topic) : "";
   return changes === "" ? notes : [...notes, `${changes} Download has the exact bytes.`];

@@ -1,7 +1,7 @@
 /** Runs a search step by step, or follows a topic by searching its newest messages again and again. */
 
-import { useEffect, useRef, useState } from "preact/hooks";
-import type { Message, OffsetRange, Search, SearchStep } from "../api.ts";
+import { useEffect, useMemo, useRef, useState } from "preact/hooks";
+import type { Message, OffsetRange, Search, SearchStep, Topic } from "../api.ts";
 import { query } from "./server.ts";
 import { sum } from "./words.ts";
 
@@ -10,6 +10,7 @@ export const PAGE = 50;
 const PAUSE_MS = 15_000;
 const LIVE_ROWS = 200;
 const LIVE_MS = 500;
+const RETRY_MS = 2000;
 
 export interface Found extends Omit<SearchStep, "rest"> {
   /** Undefined until the first step is back, and while following. */
@@ -74,8 +75,26 @@ async function* follow(search: Search, found: Found, signal: AbortSignal): Async
   }
 }
 
-/** @param erasures when this changes, the messages found so far may be gone */
-export function useSearch(search: Search, erasures: number) {
+/** Returns those of the messages that a search no longer finds. */
+async function missingAmong(search: Search, messages: readonly Message[], signal: AbortSignal): Promise<Message[]> {
+  const missing = new Map(messages.map((one) => [`${one.partition}/${one.offset}`, one]));
+  let rest = Array.from(Map.groupBy(messages, (one) => one.partition), ([partition, own]) => {
+    const offsets = own.map(({ offset }) => offset);
+    return { partition, start: Math.min(...offsets), end: Math.max(...offsets) + 1 };
+  });
+  while (rest.length > 0) {
+    const step = await query("search", { ...search, rest, limit: LIVE_ROWS }, signal);
+    for (const { partition, offset } of step.messages) missing.delete(`${partition}/${offset}`);
+    rest = step.rest;
+  }
+  return messages.filter(({ partition, offset }) => missing.has(`${partition}/${offset}`));
+}
+
+/**
+ * A message leaves the list once it is erased, and all do once the topic is replaced.
+ * @param opened a message that is shown, though Live may no longer list it
+ */
+export function useSearch(search: Search, { topicId, erasures }: Topic, opened: Message | undefined) {
   const [found, setFound] = useState(NOTHING);
   const running = useRef<AbortController | null>(null);
   const stop = (error?: Error) => {
@@ -104,6 +123,30 @@ export function useSearch(search: Search, erasures: number) {
       removeEventListener("refresh", again);
       running.current?.abort();
     };
-  }, [search, erasures]);
-  return { found, stop: () => stop(), more: () => run(found) };
+  }, [search]);
+  useEffect(() => {
+    if ((found.topicId ?? topicId) === topicId) return;
+    setFound(NOTHING);
+    stop(new Error(`topic ${search.topic} has been replaced by another with this name; search again`));
+  }, [topicId]);
+  // The erasure may have been in any topic. The search goes on meanwhile, since Live would miss messages if it began anew.
+  const [gone, setGone] = useState<ReadonlySet<Message>>(new Set());
+  useEffect(() => {
+    if (found.topicId !== topicId) return;
+    const checking = new AbortController();
+    const { signal } = checking;
+    const shown = [...found.messages, ...opened ? [opened] : []];
+    const check = (): Promise<unknown> =>
+      missingAmong({ ...search, topicId, nowMs: found.nowMs }, shown, signal)
+        .then((missing) => setGone(new Set(missing)), () => signal.aborted || setTimeout(check, RETRY_MS));
+    void check();
+    return () => checking.abort();
+  }, [erasures, topicId]);
+  const messages = useMemo(() => found.messages.filter((one) => !gone.has(one)), [found.messages, gone]);
+  return {
+    found: { ...found, messages, matches: found.matches - (found.messages.length - messages.length) },
+    isOpenedGone: opened !== undefined && (gone.has(opened) || found.topicId === undefined && !found.isRunning),
+    stop: () => stop(),
+    more: () => run(found),
+  };
 }

@@ -47,9 +47,12 @@ export function dateTime(ms: number, start?: number, end?: number): string {
   return local === "–" ? local : `${local.slice(start, end)} ${zones.formatToParts(ms).at(-1)!.value}`;
 }
 
+/** A command up to the end of its line, a flag with its value, and text in quotes are meant to be copied as they are. */
+const VERBATIM_OR_TIME = /\bkaas [a-z].*|--[\w-]+[ =]\S+|"[^"]*"|`[^`]*`|(?<=^| )(\d{4}-\d\d-\d\dT[\d:.]+Z)/g;
+
 /** Gives the times in a line of a command in the zone of the tables. */
 export function withLocalTimes(text: string): string {
-  return text.replace(/(?<=^| )\d{4}-\d\d-\d\dT[\d:.]+Z/g, (time) => dateTime(Date.parse(time), 0, 19));
+  return text.replace(VERBATIM_OR_TIME, (match, time?: string) => time ? dateTime(Date.parse(time), 0, 19) : match);
 }
 
 export const timeZone = zones.resolvedOptions().timeZone;

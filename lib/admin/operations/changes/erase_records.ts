@@ -1,5 +1,6 @@
 /** Erases single records for good. A filter stays in this process: the brokers get only offsets. */
 
+import { systemClock } from "../../../base/clock.ts";
 import { CommandFailure } from "../../../base/command_errors.ts";
 import { counted } from "../../../base/counted.ts";
 import type { TopicPartition } from "../../../base/topic_partition.ts";
@@ -9,6 +10,7 @@ import { LATEST, offsetsAt } from "../../../network/client/offsets.ts";
 import { partitionKey } from "../../../partition_state.ts";
 import { canErase, erase, type Erased, type EraseOrder, joined, tryErasure } from "../erase_requests.ts";
 import { existingTopics } from "../partitions.ts";
+import { brokerStatus } from "../status.ts";
 import { topicFacts } from "./basis.ts";
 import { cutFileLines, offsetRanges, receiptLines, recordCount } from "./erasure_receipt.ts";
 import { type Loss, type Plan, shortList } from "./plan.ts";
@@ -19,8 +21,6 @@ export interface ErasureTarget extends TopicPartition {
   readonly topicId?: string | undefined;
   /** Without them, the partition is searched. */
   readonly offsets?: readonly number[] | undefined;
-  /** Where that search begins. Default: at the start of the log. */
-  readonly start?: number | undefined;
 }
 
 /** What a search may have missed. */
@@ -38,7 +38,7 @@ export interface Matches {
 }
 
 /** @throws {CommandFailure | KafkaError} */
-export type OffsetSearch = (leaders: Leaders, targets: readonly ErasureTarget[]) => Promise<Matches>;
+type OffsetSearch = (targets: readonly ErasureTarget[]) => Promise<Matches>;
 
 export interface Erasure {
   readonly targets: readonly ErasureTarget[];
@@ -62,6 +62,8 @@ export async function planErasure(
   const identified = params.targets.map((one) => ({ ...one, topicId: topicIds.get(one.topic)! }));
   const { orders, gaps } = await ordersOf(client, identified, params.gaps, search);
   const doomed = await validated(client, orders);
+  const { clusterId, brokers } = await client.metadata([]);
+  const { caller } = (await brokerStatus(client, brokers[0].nodeId))!;
   const targets = orders.map(({ includesDeleted: _, ...target }) => target);
   const topics = [...topicIds.keys()];
   const loss = lossOf(orders, doomed);
@@ -77,6 +79,9 @@ export async function planErasure(
       const { erased, failures } = await erase(client, loss ? orders : orders.map(withoutOffsets), progress);
       const planned = new Map(doomed.map((one) => [partitionKey(one), one]));
       const receipt = {
+        erasedMs: Math.round(systemClock.wallMs()),
+        user: caller,
+        clusterId: clusterId!,
         isComplete: failures.length === 0 && unsearched.length === 0,
         undecodedRecords: gaps.undecodedRecords,
         partitions: erased.map((one) => joined(one, planned.get(partitionKey(one))))
@@ -120,12 +125,11 @@ async function ordersOf(
   }));
   // A refusal should not have to wait for the end of a long search.
   await validated(client, given.map(withoutOffsets));
-  const leaders = client.leaders();
-  await refuseBeyondEnd(leaders, given.filter(({ offsets }) => offsets.length > 0));
+  await refuseBeyondEnd(client.leaders(), given.filter(({ offsets }) => offsets.length > 0));
   const open = targets.filter(({ offsets }) => offsets === undefined);
   if (open.length === 0) return { orders: given, gaps };
   if (search === undefined) throw new CommandFailure("give offsets or a filter");
-  const found = await search(leaders, open);
+  const found = await search(open);
   const orders = given.map((order) => ({ ...order, offsets: found.offsets.get(partitionKey(order)) ?? order.offsets }));
   return { orders, gaps: found.gaps };
 }

@@ -7,6 +7,11 @@ import type { Erased } from "../erase_requests.ts";
 import type { Copies } from "./remaining_copies.ts";
 
 export interface Receipt extends Copies {
+  /** When the erasure ended, in ms since 1970. */
+  readonly erasedMs: number;
+  /** The principal, as the brokers know it. */
+  readonly user: string;
+  readonly clusterId: string;
   /** Whether every record was searched, and no live file has the bytes any more. */
   readonly isComplete: boolean;
   readonly undecodedRecords: number;
@@ -35,12 +40,23 @@ export function cutFileLines(partitions: readonly Erased[], fate: "is removed" |
   );
 }
 
-export function receiptLines({ isComplete, partitions, copies, unchecked }: Receipt): string[] {
+/** Returns a name for the receipt's file. That of a user may have any character. */
+export function receiptName({ erasedMs, user, clusterId }: Receipt): string {
+  const parts = [new Date(erasedMs).toISOString().replaceAll(":", ""), user.replace(/^User:/, ""), clusterId];
+  return `receipt-${parts.map((part) => part.replace(/[^\p{L}\p{N}.@-]/gu, "_").slice(0, 40)).join("-")}.txt`;
+}
+
+export function receiptLines(
+  { erasedMs, user, clusterId, isComplete, partitions, copies, unchecked }: Receipt,
+): string[] {
   const rows = partitions.filter(({ offsets }) => offsets.length > 0)
     .map(({ topic, partition, offsets }) => [topic, partition, offsets.length, offsetRanges(offsets).join(",")]);
   const erased = counted(recordCount(partitions), "record");
   const paragraphs = [
-    [isComplete ? `Erased ${erased}.` : `The erasure is incomplete. It has covered at least ${erased}.`],
+    [
+      isComplete ? `Erased ${erased}.` : `The erasure is incomplete. It has covered at least ${erased}.`,
+      `Done at ${timeText(erasedMs)} by ${user} in cluster ${clusterId}.`,
+    ],
     copies.length === 0 ? [] : [
       "These copies may still have the bytes. The dates hold while the cluster runs with its present settings.",
       ...tableLines(

@@ -2,7 +2,6 @@
 
 import { ErrorCode } from "../../../base/errors.ts";
 import { metricsResponse } from "../../../base/observability/exposition.ts";
-import type { TopicPartition } from "../../../base/topic_partition.ts";
 import { version } from "../../../base/version.ts";
 import { reachedAtMs } from "../../../coordinator/groups/offsets.ts";
 import type { Order, Output } from "../../../operations/table.ts";
@@ -49,6 +48,7 @@ function statusOf(broker: Broker, order: Order<"DescribeStatus">, access: Access
   const charted = historyOf !== null && access.sees("group", historyOf) &&
     measurements.groups().find(({ groupId }) => groupId === historyOf);
   return {
+    caller: access.caller.principal.id,
     lagHistory: charted && charted.partitions.every(isVisible) ? charted.history : [],
     topics: traffic.rates().filter(isVisible),
     moves: measurements.moves.filter((move) => move.atMs >= movesSinceMs && isVisible(move)),
@@ -65,13 +65,17 @@ function statusOf(broker: Broker, order: Order<"DescribeStatus">, access: Access
   };
 }
 
-function stillTimes({ clock, groups }: Broker, groupId: string): (TopicPartition & { stillMs: number })[] {
+function stillTimes(
+  { clock, groups }: Broker,
+  groupId: string,
+): Output<"DescribeStatus">["still"][number]["partitions"] {
   const coordinator = groups.of(groupId);
   if (coordinator.availability !== ErrorCode.NONE) return [];
   return (coordinator.offsetsOf(groupId)?.all() ?? []).map((one) => ({
     topic: one.topic,
     partition: one.partition,
     stillMs: Math.max(0, Math.round(clock.wallMs() - reachedAtMs(one))),
+    silentMs: Math.max(0, Math.round(clock.wallMs() - one.committedAtMs)),
   }));
 }
 

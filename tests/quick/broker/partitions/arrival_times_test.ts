@@ -19,5 +19,7 @@ Deno.test("A waiting time stays near the truth through a day of writes, for any 
 Deno.test("A record from before the leadership has waited at least for as long as that has lasted", () => {
   const times = new ArrivalTimes(1000);
   times.add(10, 2000);
-  assert.deepEqual([times.waitedMs(9, -DAY_MS, 5000), times.waitedMs(9, DAY_MS, 5000)], [4000, DAY_MS]);
+  assert.deepEqual([times.waitedMs(9, 0, 5000), times.waitedMs(9, DAY_MS, 5000)], [4000, DAY_MS]);
+  // A timestamp that is ahead tells nothing, so the wait is unknown until it is certainly long.
+  assert.deepEqual([times.waitedMs(9, -DAY_MS, 5000), times.waitedMs(9, -DAY_MS, 91_000)], [null, 90_000]);
 });

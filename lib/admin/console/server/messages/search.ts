@@ -6,18 +6,17 @@
  * other partition can still have one that comes before it.
  */
 
-import type { Clock } from "../../../../base/clock.ts";
+import { type Clock, systemClock } from "../../../../base/clock.ts";
 import { CommandFailure } from "../../../../base/command_errors.ts";
-import { parseInstant } from "../../../../base/time_text.ts";
-import type { Leaders } from "../../../../network/client/leaders.ts";
-import { EARLIEST, LATEST, offsetsAt } from "../../../../network/client/offsets.ts";
-import { type ReadRecord, RecordReader } from "../../../../network/client/record_reader.ts";
+import type { ClusterClient } from "../../../../network/client/cluster_client.ts";
+import type { ReadRecord, RecordReader } from "../../../../network/client/record_reader.ts";
 import { ByteSink } from "../../../../protocol/records/byte_sink.ts";
-import { type DecodedRecord, decodeRecord } from "../../../records/content.ts";
-import { expressionFilter, type RecordFilter, textFilter } from "../../../records/filter.ts";
+import type { DecodedRecord } from "../../../records/content.ts";
 import { addJsonLine } from "../../../records/json_lines.ts";
+import { Selection } from "../../../records/selection.ts";
 import type { RecordDecoder } from "../../../schemas/record_decoder.ts";
-import type { Message, OffsetRange, Search, SearchStep, TopicPartition } from "../../api.ts";
+import type { Input, Message, OffsetRange, Search, SearchStep } from "../../api.ts";
+import { criteriaOf } from "./criteria.ts";
 import { messageOf } from "./payloads.ts";
 
 const STEP_MS = 1000;
@@ -34,7 +33,7 @@ const MAX_HEADERS = 1000;
 const TURN_MS = 100;
 
 export interface Source {
-  readonly leaders: Leaders;
+  readonly client: ClusterClient;
   readonly decoder: RecordDecoder;
   /** Adds the names of its schemas to a record of a download. */
   mark(record: ReadRecord): ReadRecord | Promise<ReadRecord>;
@@ -62,9 +61,8 @@ function sizeOf({ key, value, headers }: ReadRecord): number {
   );
 }
 
-function readerOf({ leaders }: Source, topic: string, ranges: readonly OffsetRange[]): RecordReader {
-  const partitionBytes = Math.min(1 << 20, Math.ceil(ROUND.bytes / ranges.length));
-  const reader = new RecordReader(leaders, "read_committed", partitionBytes, MAX_HEADERS + 1);
+function readerOf(selection: Selection, topic: string, ranges: readonly OffsetRange[]): RecordReader {
+  const reader = selection.reader(Math.min(1 << 20, Math.ceil(ROUND.bytes / ranges.length)));
   reader.awaitsHealing = false;
   for (const { partition, start, end } of ranges) reader.add({ topic, partition, offset: start, endOffset: end });
   return reader;
@@ -96,18 +94,18 @@ async function downloaded(source: Source, record: ReadRecord, decoded: DecodedRe
 }
 
 /** Returns one complete message. @throws {CommandFailure} */
-export async function readMessage(
-  source: Source,
-  { topic, partition, offset, isDownload }: TopicPartition & { offset: number } & Pick<Search, "isDownload">,
-): Promise<Message> {
-  const reader = readerOf(source, topic, []);
-  await reader.assign([{ topic, partition }], { offset }, { offset: offset + 1 });
+export async function readMessage(source: Source, wanted: Input<"message">): Promise<Message> {
+  const { topic, partition, offset, isDownload } = wanted;
+  const criteria = { topics: [wanted], from: { offset }, until: { offset: offset + 1 } };
+  const selection = new Selection(source.client, source.decoder, criteria);
+  const reader = readerOf(selection, topic, []);
+  await selection.assign(reader, [{ topic, partition }]);
   while (!reader.isDone) {
     for (const record of await reader.poll()) {
       if (sizeOf(record) > MAX_OPENED_BYTES || record.headers.length > MAX_HEADERS) {
         throw new CommandFailure("the message is too large; use kaas consume");
       }
-      const decoded = await decodeRecord(record, source.decoder);
+      const decoded = (await selection.judge(record)).decoded!;
       if (!isDownload) return messageOf(decoded, "whole");
       refuseOutage(decoded);
       return await downloaded(source, record, decoded);
@@ -117,45 +115,33 @@ export async function readMessage(
 }
 
 /** Returns all that a search covers, and how many offsets after that wait for open transactions. */
-async function scopeOf({ leaders }: Source, { topic, partition, from, at, after }: Search) {
-  const left = partition === null ? await leaders.partitionsOf(topic) : [{ topic, partition }];
-  const formerEnds = new Map(after?.map(({ partition, end }) => [partition, end]));
-  const scope: OffsetRange[] = [];
-  let heldBack = 0;
-  while (left.length > 0) {
-    const keys = left.splice(0, PARTITIONS_AT_ONCE);
-    const starts = await offsetsAt(leaders, keys, EARLIEST);
-    const ends = await offsetsAt(leaders, keys, LATEST, 1);
-    const logEnds = await offsetsAt(leaders, keys, LATEST);
-    const times = from === "time" ? await offsetsAt(leaders, keys, Math.max(0, at), 1) : [];
-    keys.forEach(({ partition }, index) => {
-      const end = ends[index];
-      const live = after ? formerEnds.get(partition) ?? 0 : end;
-      const wanted = { newest: 0, oldest: 0, offset: at, time: times[index] < 0 ? end : times[index], live }[from];
-      scope.push({ partition, start: Math.min(end, Math.max(starts[index], wanted)), end });
-      heldBack += logEnds[index] - end;
-    });
-  }
-  return { scope, heldBack };
-}
-
-export function filterOf(
-  { filter, filterIn, timeZone }: Pick<Search, "filter" | "filterIn" | "timeZone">,
-  nowMs: number,
-): RecordFilter {
-  if (filter === "") return () => true;
-  if (filterIn !== "expression") return textFilter(filter, filterIn);
-  return expressionFilter(filter, (text) => parseInstant(text, nowMs, timeZone));
+async function scopeOf(selection: Selection, { topic, partition, from, after }: Search) {
+  const keys = partition === null ? await selection.leaders.partitionsOf(topic) : [{ topic, partition }];
+  // Live goes on where it was, and has all of a partition that was added since.
+  const formerEnds = after && from === "live"
+    ? new Map(after.map(({ partition, end }) => [partition, end]))
+    : undefined;
+  const left = keys.map((key) => ({ ...key, offset: formerEnds && (formerEnds.get(key.partition) ?? 0) }));
+  const reader = selection.reader();
+  while (left.length > 0) await selection.assign(reader, left.splice(0, PARTITIONS_AT_ONCE));
+  return {
+    scope: reader.ranges.map(({ partition, offset, endOffset: end }) => ({
+      partition,
+      start: Math.min(offset, end),
+      end,
+    })),
+    heldBack: reader.ranges.reduce((sum, { heldBack = 0 }) => sum + heldBack, 0),
+  };
 }
 
 /** @throws {CommandFailure | KafkaError} */
 export async function searchStep(source: Source, search: Search): Promise<SearchStep> {
   const { topic, from, limit, isDownload } = search;
-  const { clock } = source.leaders;
+  const clock = systemClock;
   const { nowMs = clock.wallMs() } = search;
-  const filter = filterOf(search, nowMs);
+  const selection = new Selection(source.client, source.decoder, { ...criteriaOf(search, nowMs), topics: [search] });
   const isBackward = !isDownload && (from === "newest" || from === "live");
-  const begun = search.rest ? null : await scopeOf(source, search);
+  const begun = search.rest ? null : await scopeOf(selection, search);
   const scans = (search.rest ?? begun!.scope).map((range): Scan => ({ ...range, pending: [] }));
   const step: SearchStep = { messages: [], searched: 0, undecoded: 0, rest: [], nowMs, ...begun };
   const endMs = clock.monotonicMs() + STEP_MS;
@@ -165,15 +151,14 @@ export async function searchStep(source: Source, search: Search): Promise<Search
     const open = scans.filter(({ start, end, pending }) => start < end && pending.length === 0);
     if (open.length === 0) break;
     size = Math.min(size, Math.ceil(ROUND.records / open.length));
-    const reader = readerOf(source, topic, open.map((scan) => takeWindow(scan, size, isBackward)));
+    const reader = readerOf(selection, topic, open.map((scan) => takeWindow(scan, size, isBackward)));
     const windows = new Map(open.map(({ partition }) => [partition, [] as Seen[]]));
     let bytes = 0;
     while (!reader.isDone) {
       for (const record of forOneTurn(await reader.poll(), clock)) {
-        const decoded = await decodeRecord(record, source.decoder);
-        if (isDownload) refuseOutage(decoded);
-        const verdict = filter(decoded);
-        const isFound = verdict === true;
+        const { verdict, decoded } = await selection.judge(record);
+        if (isDownload && decoded) refuseOutage(decoded);
+        const isFound = verdict === true && decoded !== undefined;
         const recordBytes = sizeOf(record);
         bytes += recordBytes;
         if (isFound) wholeBytes -= recordBytes;
@@ -184,7 +169,7 @@ export async function searchStep(source: Source, search: Search): Promise<Search
           ? await downloaded(source, record, decoded)
           : messageOf(decoded, "listed");
         const problem = typeof verdict === "boolean" ? undefined : verdict.reason;
-        windows.get(record.partition)!.push({ timestamp: decoded.timestamp, match, problem });
+        windows.get(record.partition)!.push({ timestamp: Number(record.timestamp), match, problem });
       }
     }
     for (const scan of open) {

@@ -12,7 +12,7 @@ import { index } from "../../../../operations/declaration.ts";
 import { planDrain, planDrainCancellation, planForgetting } from "../../../operations/changes/drain.ts";
 import { planRebalance } from "../../../operations/changes/rebalance.ts";
 import { listClients } from "../../../operations/clients.ts";
-import { clusterHealth } from "../../../operations/health.ts";
+import { availability, clusterHealth } from "../../../operations/health.ts";
 import { servedBrokers, servedPlacement } from "../../../operations/served_cluster.ts";
 import { nullIfUnknown } from "../../../operations/status.ts";
 import type { Cluster, Volume } from "../../api.ts";
@@ -22,20 +22,29 @@ import { byName, change, describeCluster, query } from "./operation.ts";
 
 const params = { by: z.enum(["count", "load"]).optional(), release: z.boolean() };
 
-/** Returns all brokers, including stopped ones. Empty unless the user has DescribeConfigs on the cluster. */
-async function reportedBrokers(client: ClusterClient, consoleUser: ConsoleUser) {
+/** Looks at the cluster once, so that a page's figures agree with the reasons of its verdict. */
+async function reading(client: ClusterClient, consoleUser: ConsoleUser) {
+  const { measurements } = consoleUser;
+  const statuses = await measurements.statuses(await client.nodeIds());
   const { rights } = await describeCluster(client, consoleUser);
-  return brokerRows(rights.includes("DescribeConfigs") ? await servedBrokers(client) : []);
+  // Also the stopped ones.
+  const nodes = rights.includes("DescribeConfigs") ? await servedBrokers(client) : [];
+  const metadata = await client.metadata(null);
+  const isAway = (id: number): boolean =>
+    measurements.isSilent(id) || nodes.some(({ nodeId, state }) => nodeId === id && state !== "up");
+  const answering = new Set(metadata.brokers.map(({ nodeId }) => nodeId).filter((id) => !isAway(id)));
+  return { statuses, reported: brokerRows(nodes), metadata, ...availability(metadata, nodes, answering) };
 }
 
 async function picture(_: unknown, client: ClusterClient, consoleUser: ConsoleUser): Promise<Cluster> {
   const { measurements } = consoleUser;
-  const statuses = await measurements.statuses(await client.nodeIds());
-  const reported = await reportedBrokers(client, consoleUser);
-  const { brokers, controllerId, topics } = await client.metadata(null);
+  const { statuses, reported, metadata, unavailable, reasons } = await reading(client, consoleUser);
+  const { brokers, controllerId, topics } = metadata;
   const nodeIds = [...new Set([...brokers, ...reported].map(({ nodeId }) => brokerIdOf(nodeId)))].sort((a, b) => a - b);
   const names = new Set(topics.map(({ name }) => name));
   return {
+    unavailable,
+    reasons,
     brokers: nodeIds.map((nodeId) => {
       const workers = brokers.filter((one) => brokerIdOf(one.nodeId) === nodeId);
       const live = workers.at(0);
@@ -44,8 +53,8 @@ async function picture(_: unknown, client: ClusterClient, consoleUser: ConsoleUs
       return {
         nodeId,
         address: live ? formatAddress(live) : addressOf(report!, reported, brokers[0]),
-        state: report ? stateOfBroker(report) : "up",
-        isDrainOrdered: report?.draining === true,
+        state: report?.isStopping ? "stopping" : report ? stateOfBroker(report) : "up",
+        isDrainOrdered: report?.draining === true && !report.isStopping,
         isController: nodeId === controllerId,
         workers: workers.length,
         responds: workers.length > 0 && !workers.some((one) => measurements.isSilent(one.nodeId)),
@@ -72,11 +81,9 @@ function addressOf({ addresses, host }: BrokerRow, all: readonly BrokerRow[], li
 }
 
 async function volume(_: unknown, client: ClusterClient, consoleUser: ConsoleUser): Promise<Volume> {
-  const { measurements } = consoleUser;
-  const statuses = [...await measurements.statuses(await client.nodeIds())].sort(([a], [b]) => a - b);
-  const away = (await reportedBrokers(client, consoleUser)).filter(({ nodeId }) =>
-    !statuses.some(([one]) => one === nodeId)
-  )
+  const { reported, reasons, statuses: byNode } = await reading(client, consoleUser);
+  const statuses = [...byNode].sort(([a], [b]) => a - b);
+  const away = reported.filter(({ nodeId }) => !byNode.has(nodeId))
     .map(({ nodeId, state }) => ({
       nodeId,
       state: state === "up" ? "unknown" as const : state,
@@ -105,7 +112,15 @@ async function volume(_: unknown, client: ClusterClient, consoleUser: ConsoleUse
       }),
     ].sort((a, b) => a.nodeId - b.nodeId),
   }));
-  return { folders };
+  const troubles = folders.flatMap(({ path, brokers }) =>
+    brokers.filter(({ nodeId, state }) => byNode.has(nodeId) && state !== "healthy").map(({ nodeId, state }) => ({
+      verdict: state === "full" || state === "hung" ? "unavailable" as const : "degraded" as const,
+      check: "volume",
+      nodeIds: [nodeId],
+      text: `broker ${nodeId}: ${path} is ${state}`,
+    }))
+  );
+  return { folders, reasons: [...reasons, ...troubles] };
 }
 
 export const cluster = {

@@ -77,9 +77,11 @@ export const groups = {
           : "committed" as const,
         lag: nullIfUnknown(one.lag),
         lagSeconds: nullIfUnknown(one.lagMs / 1000),
-        stillSeconds: still.get(name)?.get(partitionKey(one)) ?? null,
+        stillSeconds: null,
+        ...still.get(name)?.get(partitionKey(one)),
       }));
-      return { name, type, state, topics: topicsOf([...partitions, ...uncommitted]), ...verdictOf(state, positions) };
+      const topics = topicsOf([...partitions, ...uncommitted]);
+      return { name, type, state, topics, isMeasured: measured.has(name), ...verdictOf(state, positions) };
     });
     return { all: all.sort(byName), isComplete };
   }),

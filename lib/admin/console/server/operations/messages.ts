@@ -2,7 +2,6 @@
 
 import * as z from "zod";
 import { systemClock, systemRandom } from "../../../../base/clock.ts";
-import { CommandFailure } from "../../../../base/command_errors.ts";
 import type { ClusterClient } from "../../../../network/client/cluster_client.ts";
 import { RecordWriter } from "../../../../network/client/record_writer.ts";
 import { index, list, text, topicPartition } from "../../../../operations/declaration.ts";
@@ -10,13 +9,13 @@ import { readTopicFacts } from "../../../operations/changes/basis.ts";
 import { planErasure } from "../../../operations/changes/erase_records.ts";
 import { existingTopics, withAllPartitions } from "../../../operations/partitions.ts";
 import { schemaMarker } from "../../../records/line_schemas.ts";
-import { searchFor } from "../../../records/matching_offsets.ts";
+import { matchingOffsets } from "../../../records/matching_offsets.ts";
 import { Placement } from "../../../records/placement.ts";
 import { RegistryClient } from "../../../schemas/client.ts";
 import { RecordDecoder } from "../../../schemas/record_decoder.ts";
 import type { ConsoleUser } from "../console_user.ts";
-import { searchLines, startsOf } from "../messages/erased_matches.ts";
-import { filterOf, readMessage, searchStep, type Source } from "../messages/search.ts";
+import { criteriaOf, erasureLines } from "../messages/criteria.ts";
+import { readMessage, searchStep, type Source } from "../messages/search.ts";
 import { change, offset, query } from "./operation.ts";
 
 const ranges = list(z.object({ partition: index, start: offset, end: offset }))
@@ -56,7 +55,7 @@ const erasure = {
   search: z.object({
     ...search,
     filter: search.filter.min(1),
-    from: search.from.default("oldest"),
+    from: search.from.refine((from: string): boolean => from !== "live").default("oldest"),
     at: search.at.default(0),
   })
     .pick({ filter: true, filterIn: true, from: true, at: true, timeZone: true, nowMs: true }).optional(),
@@ -81,32 +80,29 @@ function sourceOf(client: ClusterClient, { home }: ConsoleUser): Source {
   const mark: Source["mark"] = home.registryUrl !== null ? (record) => record : schemaMarker(decoder, (error) => {
     throw error;
   });
-  return { leaders: client.leaders(), decoder, mark };
+  return { client, decoder, mark };
 }
 
 export const messages = {
   search: query(search, async (input, client, consoleUser) => {
-    const [{ topicId }] = await existingTopics(client, [input.topic]);
-    if (topicId !== (input.topicId ?? topicId)) {
-      throw new CommandFailure(`topic ${input.topic} has been replaced by another with this name; search again`);
-    }
-    return { ...await searchStep(sourceOf(client, consoleUser), input), topicId };
+    const { topicId = (await existingTopics(client, [input.topic]))[0].topicId } = input;
+    return { ...await searchStep(sourceOf(client, consoleUser), { ...input, topicId }), topicId };
   }),
   message: query(
-    { ...topicPartition, offset, isDownload: search.isDownload },
+    { ...topicPartition, offset, topicId: search.topicId, isDownload: search.isDownload },
     (input, client, consoleUser) => readMessage(sourceOf(client, consoleUser), input),
   ),
   eraseRecords: change(erasure, async ({ search, gaps, targets: given }, client, consoleUser) => {
     const targets = await withAllPartitions(client, given);
     if (search === undefined) return await planErasure(client, { targets, gaps });
-    const starts = await startsOf(client.leaders(), targets, search);
-    const filter = filterOf(search, search.nowMs ?? systemClock.wallMs());
+    const criteria = criteriaOf(search, search.nowMs ?? systemClock.wallMs());
+    const { decoder } = sourceOf(client, consoleUser);
     const plan = await planErasure(
       client,
-      { targets: targets.map((target, at) => ({ ...target, start: starts[at] })), gaps },
-      searchFor({ filter, decoder: sourceOf(client, consoleUser).decoder }),
+      { targets, gaps },
+      (open) => matchingOffsets(client, open, { ...criteria, decoder }),
     );
-    return { ...plan, scope: searchLines(search, targets), pinned: { ...plan.pinned, search } };
+    return { ...plan, scope: erasureLines(search, targets), pinned: { ...plan.pinned, search } };
   }),
   produce: change(record, ({ topic, headers, ...content }, client) => ({
     subject: `topic ${topic}`,

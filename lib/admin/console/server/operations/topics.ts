@@ -11,10 +11,11 @@ import { partitionKey } from "../../../../partition_state.ts";
 import { describeConfigsRequest, describeConfigsResponse } from "../../../../protocol/messages/describe_configs.ts";
 import { metadataRequest, metadataResponse } from "../../../../protocol/messages/metadata.ts";
 import { ZERO_UUID } from "../../../../protocol/schema.ts";
+import { topicFacts, valueFact } from "../../../operations/changes/basis.ts";
 import { planRecordDeletion } from "../../../operations/changes/records.ts";
 import { planSettings } from "../../../operations/changes/settings.ts";
 import { planTopicAlteration, planTopicCreation, planTopicDeletion } from "../../../operations/changes/topics.ts";
-import { describeConfigs, ResourceType } from "../../../operations/configs.ts";
+import { describeConfigs, resourceText, ResourceType } from "../../../operations/configs.ts";
 import { withAllPartitions } from "../../../operations/partitions.ts";
 import { nullIfUnknown } from "../../../operations/status.ts";
 import type { Retention, Topic } from "../../api.ts";
@@ -50,6 +51,7 @@ async function describe(name: string | null, client: ClusterClient, consoleUser:
   const topics = metadata.topics.map((one) => ({
     ...one,
     name: one.name!,
+    basis: topicFacts([one]),
     rights: rightsOf(one.topicAuthorizedOperations, consoleUser),
   }));
   const nodeIds = await client.nodeIds();
@@ -61,7 +63,7 @@ async function describe(name: string | null, client: ClusterClient, consoleUser:
     statuses.values().flatMap(({ sizes }) => sizes).map((one) => [partitionKey(one), one]),
   );
   const traffic = Map.groupBy(statuses.values().flatMap(({ topics }) => topics), ({ topic }) => topic);
-  return topics.sort(byName).map(({ name, isInternal, rights, ...topic }) => {
+  return topics.sort(byName).map(({ name, topicId, basis, isInternal, rights, ...topic }) => {
     const sizeOf = (partition: number, unit: "bytes" | "offsets") =>
       nullIfUnknown(sizes.get(partitionKey({ topic: name, partition }))?.[unit] ?? -1);
     const partitions = topic.partitions.map((
@@ -73,6 +75,8 @@ async function describe(name: string | null, client: ClusterClient, consoleUser:
       nullIfUnknown(partitions.reduce((sum, { partition }) => sum + (sizeOf(partition, unit) ?? -Infinity), 0));
     return {
       name,
+      topicId,
+      basis,
       isInternal,
       rights,
       partitions,
@@ -90,9 +94,9 @@ export const topics = {
   topics: query(
     {},
     async (_, client, consoleUser) =>
-      (await describe(null, client, consoleUser)).map(({ partitions: _, rights: __, erasures: ___, ...summary }) =>
-        summary
-      ),
+      (await describe(null, client, consoleUser)).map((
+        { partitions: _, rights: __, basis: ___, erasures: ____, ...summary },
+      ) => summary),
   ),
   topic: query(
     { topic: text },
@@ -123,6 +127,7 @@ export const topics = {
     async ({ kind, name }, client) =>
       (await describeConfigs(client, [{ type: ResourceType[kind], name }]))[0].configs.map((one) => ({
         ...one,
+        basis: [valueFact(`${one.name} of ${resourceText({ type: ResourceType[kind], name })}`, one.value)],
         hasEffect: ((kind === "topic" ? topicSetting : brokerSetting)(one.name)?.effect ?? "applied") === "applied",
       })),
   ),

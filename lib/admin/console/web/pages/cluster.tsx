@@ -7,7 +7,7 @@ import { Action } from "../parts/action.tsx";
 import { Chart } from "../parts/chart.tsx";
 import { ClusterDiagram } from "../parts/cluster_diagram.tsx";
 import { Check, Choice } from "../parts/forms.tsx";
-import { ClusterVerdict, servingBrokers, unavailableIn, Verdict } from "../parts/health.tsx";
+import { ClusterVerdict, Verdict } from "../parts/health.tsx";
 import { Badge, Bar, Figures, Loaded, Page, Section, State } from "../parts/layout.tsx";
 import { Settings } from "../parts/settings.tsx";
 import { Table } from "../parts/table.tsx";
@@ -28,17 +28,16 @@ export function ClusterPage() {
   );
   return (
     <Page title="Cluster" actions={rebalance}>
-      <ClusterVerdict cluster={answer.data} />
+      <ClusterVerdict reasons={answer.error ? undefined : answer.data?.reasons} />
       <Loaded answer={answer}>{(cluster) => <Overview cluster={cluster} />}</Loaded>
     </Page>
   );
 }
 
 function Overview({ cluster }: { cluster: Cluster }) {
-  const { brokers, topics, moves } = cluster;
-  const up = servingBrokers(cluster);
+  const { brokers, topics, moves, unavailable: offline } = cluster;
+  const up = brokers.filter(({ state, responds }) => responds && state !== "down" && state !== "stopped");
   const leaders = topics.flatMap(({ leaders }) => leaders);
-  const offline = unavailableIn(cluster);
   const total = (name: keyof Rates) =>
     brokers.every(({ rates, workers }) => rates || workers === 0) ? sum(brokers, ({ rates }) => rates?.[name]) : null;
   return (

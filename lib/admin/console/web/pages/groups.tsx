@@ -20,6 +20,16 @@ const targets = {
   shift: "Shift by a number",
 };
 
+const explanations: Record<string, string | undefined> = {
+  "slow": "Messages have waited for over 90 seconds, although the offsets move.",
+  "stuck": "A consumer is connected, but an offset has not moved for over 90 seconds, although a message waits there.",
+  "stopped":
+    "Messages wait, and no consumer is a member or commits. A consumer that keeps crashing also looks like this.",
+  "no commit": "A member has a partition with messages, and has never committed there, so its lag is unknown and not " +
+    "counted. It is blocked at its first message, began at the end, or does not commit at all.",
+  "out of range": "An offset lies beyond the end of its partition, so a member that starts there is reset.",
+};
+
 export function GroupsPage() {
   return (
     <Page title="Groups">
@@ -63,7 +73,11 @@ export function GroupList({ topic }: { topic?: string }) {
               { title: "Topics", value: (one) => one.topics.join(", "), class: "wide clip quarter" },
               { title: "Lag", value: (one) => one.lag, format: count },
               { title: "Behind", value: (one) => one.lagSeconds, format: seconds },
-              { title: "Progress", value: (one) => one.progress, show: progressOf },
+              {
+                title: "Progress",
+                value: (one) => one.progress,
+                show: (one) => one.isMeasured ? progressOf(one) : <span class="muted">not measured yet</span>,
+              },
             ]}
           />
         </>
@@ -117,6 +131,7 @@ const taskColumns = ([["Active tasks", "active"], ["Standby tasks", "standby"]] 
 function GroupDetails({ group }: { group: Group }) {
   const { name, state, members, offsets, lag, lagSeconds } = group;
   const history = useQuery("lagHistory", { group: name }, 20_000).data;
+  const explanation = group.progress && explanations[group.progress];
   const largest = offsets.reduce((most, one) => Math.max(most, one.standing === "unread" ? 0 : one.lag ?? 0), 0);
   const nextMessage = ({ topic, partition, offset }: Group["offsets"][number]) => (
     <a href={`${link("topics", topic)}?partition=${partition}&from=offset&at=${offset ?? 0}`}>{topic}/{partition}</a>
@@ -132,6 +147,7 @@ function GroupDetails({ group }: { group: Group }) {
           State: state,
         }}
       />
+      {explanation && <p class="muted">{explanation}</p>}
       {group.blocked.length > 0 && (
         <p class="card warn">
           An <a href={link("transactions")}>open transaction</a> holds back read_committed consumers in{" "}
@@ -162,6 +178,7 @@ function GroupDetails({ group }: { group: Group }) {
           name="members"
           rows={members}
           pageSize={10}
+          empty="No members. Consumers that use assign() do not join their group."
           keyOf={(one) => one.memberId}
           columns={[
             {
@@ -197,12 +214,18 @@ function GroupDetails({ group }: { group: Group }) {
               title: "Lag",
               value: (one) => one.lag,
               show: ({ lag, standing }) =>
-                standing === "unread" ? "no longer read" : standing === "out of range" ? <State is={standing} /> : (
-                  <>
-                    {count(lag)}
-                    <Bar fraction={(lag ?? 0) / largest} />
-                  </>
-                ),
+                standing === "unread"
+                  ? "no longer read"
+                  : standing === "out of range"
+                  ? <State is={standing} />
+                  : standing === "uncommitted"
+                  ? "no commit"
+                  : (
+                    <>
+                      {count(lag)}
+                      <Bar fraction={(lag ?? 0) / largest} />
+                    </>
+                  ),
               class: "number",
             },
             { title: "Behind", value: (one) => one.lagSeconds, format: seconds },

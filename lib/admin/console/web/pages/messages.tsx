@@ -1,7 +1,7 @@
 /** Searches and follows a topic. The search is part of the address, so that it can be shared. */
 
 import { useEffect, useRef, useState } from "preact/hooks";
-import type { Message, Search } from "../../api.ts";
+import type { Message, Search, Topic } from "../../api.ts";
 import { type Download, saveMessages } from "../message_files.ts";
 import { link } from "../navigation.ts";
 import { Action } from "../parts/action.tsx";
@@ -34,20 +34,24 @@ function searchOf(topic: string, { partition, from, at, filterIn, filter = "", z
   };
 }
 
-export function Messages(
-  { topic, partitionCount, erasures }: { topic: string; partitionCount: number; erasures: number },
-) {
+/** @param onSearch gets the query of the address, with its `?` */
+export function Messages({ topic: described, onSearch }: { topic: Topic; onSearch(query: string): void }) {
+  const { name: topic, partitionCount } = described;
   const unasked = partitionCount > MAX_DEFAULT_PARTITIONS ? "partition=0" : "";
   const addressed = () =>
     searchOf(topic, Object.fromEntries(new URLSearchParams(location.hash.split("?")[1] ?? unasked)));
   const [wanted, setWanted] = useState(addressed);
-  const [opened, setOpened] = useState<Message | null>(null);
+  const [opened, setOpened] = useState<{ message: Message; topicId: string | undefined } | null>(null);
   const [listed, setListed] = useState<Message[]>([]);
   const [downloadNotes, setDownloadNotes] = useState<string[]>([]);
   const [isEdited, setEdited] = useState(false);
-  const { found, stop, more } = useSearch(wanted, erasures);
-  useEffect(() => setOpened(null), [erasures]);
-  useEffect(() => setEdited(false), [wanted]);
+  const { found, isOpenedGone, stop, more } = useSearch(wanted, described, opened?.message);
+  const open = (message: Message | null) => setOpened(message && { message, topicId: found.topicId });
+  useEffect(() => void (isOpenedGone && open(null)), [isOpenedGone]);
+  useEffect(() => {
+    setEdited(false);
+    onSearch(location.hash.replace(/^[^?]*/, ""));
+  }, [wanted]);
   const { messages, rest, isRunning, error } = found;
   const isWhole = rest?.length === 0;
   const submit = (values: Record<string, string>) => {
@@ -101,7 +105,7 @@ export function Messages(
         pageSize={PAGE_ROWS}
         keyOf={(one) => `${one.partition}/${one.offset}`}
         onShow={setListed}
-        onPick={setOpened}
+        onPick={open}
         empty={isRunning
           ? isLive ? "Waiting for new messages…" : "Searching…"
           : isWhole
@@ -144,7 +148,7 @@ export function Messages(
         </button>
       )}
       {opened && (
-        <MessageDialog topic={topic} topicId={found.topicId} messages={listed} opened={opened} open={setOpened} />
+        <MessageDialog topic={topic} topicId={opened.topicId} messages={listed} opened={opened.message} open={open} />
       )}
     </>
   );
@@ -174,7 +178,7 @@ function Omissions(
 
 /** A download goes on while the list is searched again, as after a change. @param say shows how it has ended */
 function Downloads({ search, found, say }: { search: Search; found: Found; say(notes: string[]): void }) {
-  const { scope, topicId, nowMs, matches } = found;
+  const { scope, topicId, nowMs, matches, heldBack = 0 } = found;
   const [saved, setSaved] = useState<number | null>(null);
   const running = useRef<AbortController | null>(null);
   useEffect(() => () => running.current?.abort(), []);
@@ -184,7 +188,14 @@ function Downloads({ search, found, say }: { search: Search; found: Found; say(n
       const { signal } = running.current = new AbortController();
       setSaved(0);
       say([]);
-      return saveMessages({ search: { ...search, topicId, nowMs }, scope, format, signal, onProgress: setSaved })
+      return saveMessages({
+        search: { ...search, topicId, nowMs },
+        scope,
+        heldBack,
+        format,
+        signal,
+        onProgress: setSaved,
+      })
         .then(say, (error: Error) => say(signal.aborted ? [] : [error.message])).finally(() => setSaved(null));
     };
     return <Form submit={label} isInline isDisabled={saved !== null} run={run} />;

@@ -52,7 +52,10 @@ export function SubjectPage({ name }: { name: string }) {
 
 function Versions({ name, versions, compatibility }: Subject & { name: string }) {
   const [chosen, choose] = useState<{ version?: number; comparedWith?: number }>({});
-  const { version = versions.at(-1)!, comparedWith = versions.findLast((one) => one < version) ?? version } = chosen;
+  // A chosen version may have been deleted since.
+  const version = versions.find((one) => one === chosen.version) ?? versions.at(-1)!;
+  const comparedWith = versions.find((one) => one === chosen.comparedWith) ??
+    versions.findLast((one) => one < version) ?? version;
   const options = Object.fromEntries(versions.map((one) => [one, `Version ${one}`]));
   return (
     <>

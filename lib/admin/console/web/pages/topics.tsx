@@ -3,7 +3,7 @@
 import { useState } from "preact/hooks";
 import type { Topic } from "../../api.ts";
 import { link, useAccount } from "../navigation.ts";
-import { Action } from "../parts/action.tsx";
+import { Action, PageBasis } from "../parts/action.tsx";
 import { Check, Choice, Field, OtherSettings, parseKeyValueLines, settingsOf } from "../parts/forms.tsx";
 import { Badge, Figures, Loaded, Page } from "../parts/layout.tsx";
 import { Settings } from "../parts/settings.tsx";
@@ -13,6 +13,8 @@ import { byteRate, bytes, count, perSecond, retention } from "../words.ts";
 import { Acls } from "./access.tsx";
 import { GroupList } from "./groups.tsx";
 import { Messages } from "./messages.tsx";
+
+const COUNTS_OFFSETS = "Messages are counted by offsets, which include transaction markers and removed messages.";
 
 const retentions: Record<string, Record<string, string>> = {
   "The brokers' default": {},
@@ -52,7 +54,7 @@ export function TopicsPage() {
     </Action>
   );
   return (
-    <Page title="Topics" actions={actions}>
+    <Page title="Topics" note={COUNTS_OFFSETS} actions={actions}>
       <Loaded answer={useQuery("topics", {})}>
         {(topics) => (
           <Table
@@ -86,7 +88,9 @@ export function TopicPage({ name, tab }: { name: string; tab: string }) {
   const answer = useQuery("topic", { topic: name });
   const { data } = answer;
   const seesAcls = useAccount().rights.includes("Describe");
-  return (
+  /** The query of the last search, which waits while another tab is open. */
+  const [search, setSearch] = useState("");
+  const page = (
     <Page
       title={name}
       parent="Topics"
@@ -100,7 +104,7 @@ export function TopicPage({ name, tab }: { name: string; tab: string }) {
               of={{
                 "Partitions": count(topic.partitionCount),
                 "Size": bytes(topic.bytes),
-                "Messages": count(topic.messages),
+                "Messages (offsets)": count(topic.messages),
                 "Rate": perSecond(topic.rates?.messagesIn),
                 "In": byteRate(topic.rates?.bytesIn),
                 "Out": byteRate(topic.rates?.bytesOut),
@@ -110,7 +114,7 @@ export function TopicPage({ name, tab }: { name: string; tab: string }) {
               {["Messages", "Partitions", "Consumers", "Settings", ...seesAcls ? ["ACLs"] : []].map((title) => (
                 <a
                   key={title}
-                  href={link("topics", name, title.toLowerCase())}
+                  href={link("topics", name, title.toLowerCase()) + (title === "Messages" ? search : "")}
                   aria-current={tab === title.toLowerCase() && "page"}
                 >
                   {title}
@@ -118,7 +122,7 @@ export function TopicPage({ name, tab }: { name: string; tab: string }) {
               ))}
             </nav>
             {tab === "messages" && (topic.rights.includes("Read")
-              ? <Messages topic={name} partitionCount={topic.partitionCount} erasures={topic.erasures} />
+              ? <Messages topic={topic} onSearch={setSearch} />
               : <p class="empty">You may not read this topic.</p>)}
             {tab === "partitions" && <Partitions topic={topic} />}
             {tab === "consumers" && <GroupList topic={name} />}
@@ -129,6 +133,7 @@ export function TopicPage({ name, tab }: { name: string; tab: string }) {
       </Loaded>
     </Page>
   );
+  return <PageBasis.Provider value={data?.basis ?? []}>{page}</PageBasis.Provider>;
 }
 
 function TopicActions({ topic: { name: topic, rights, partitionCount } }: { topic: Topic }) {

@@ -74,10 +74,11 @@ function FolderSection({ folder }: { folder: Folder }) {
 }
 
 export function VolumePage() {
+  const answer = useQuery("volume", {}, 1000);
   return (
     <Page title="Volume" note="A producer with acks=all waits for one sync of the volume.">
-      <ClusterVerdict cluster={useQuery("cluster", {}).data} />
-      <Loaded answer={useQuery("volume", {}, 1000)}>
+      <ClusterVerdict reasons={answer.error ? undefined : answer.data?.reasons} />
+      <Loaded answer={answer}>
         {({ folders }) => folders.map((one) => <FolderSection key={one.path} folder={one} />)}
       </Loaded>
       {useAccount().rights.includes("Describe") && <BackupSection />}

@@ -5,19 +5,20 @@
 
 import { type ComponentChildren, createContext } from "preact";
 import { useContext, useEffect, useRef, useState } from "preact/hooks";
-import type { Changes, Need, Outcome, Preview } from "../../api.ts";
-import { save } from "../download.ts";
+import type { Basis, Changes, Need, Outcome, Preview } from "../../api.ts";
+import { DialogBasis, type Previewed } from "../dialog_basis.ts";
 import { useAccount } from "../navigation.ts";
-import { change, preview, query } from "../server.ts";
-import { withLocalTimes } from "../words.ts";
+import { change, query } from "../server.ts";
 import { Dialog, Field, valuesOf } from "./forms.tsx";
 import { Problem } from "./layout.tsx";
+import { Lines, type Notice, NoticeCard, outlastsNextChange, useNotices } from "./notices.tsx";
 
 const TYPING_MS = 200;
 /** New effects cannot be confirmed sooner, so that a second click or key does not confirm what nobody has read. */
 const READING_MS = 1000;
 /** An estimate is renewed. So is a refused preview, since its cause may pass, as the members of a group do. */
 const RENEWAL_MS = 2000;
+const TOLD_CHANGES = 5;
 
 interface ActionProps<Name extends keyof Changes> {
   label: string;
@@ -33,32 +34,30 @@ interface ActionProps<Name extends keyof Changes> {
   input(values: Record<string, string>): Changes[Name];
   /** A name that must be typed before the change is made. */
   typedName?: string;
+  /** What the dialog shows of the cluster by itself, such as the value in a field. */
+  basis?: Basis;
   onDone?(values: Record<string, string>): void;
   children?: ComponentChildren;
 }
 
-type Opened = ActionProps<keyof Changes> & { title: string };
+type Opened = ActionProps<keyof Changes> & { title: string; basis: Basis };
 
-/** Without an outcome, the change is still running. */
-interface Notice {
-  readonly title: string;
-  readonly subject: string;
-  readonly outcome?: Outcome;
-}
-
+/** What a page shows of the cluster. Each dialog that is opened from it takes that for granted. */
+export const PageBasis = createContext<Basis>([]);
 const OpenAction = createContext<(action: Opened) => void>(() => {});
 
 /** A button that opens the dialog of a change. */
 export function Action<Name extends keyof Changes>(props: ActionProps<Name>) {
   const { label, subject, isPrimary, needs } = props;
   const open = useContext(OpenAction);
+  const basis = [...useContext(PageBasis), ...props.basis ?? []];
   const title = subject === undefined ? label : `${label} ${subject}`;
   return !useMay(needs) ? null : (
     <button
       type="button"
       class={isPrimary ? "primary" : ""}
       aria-label={title}
-      onClick={() => open({ ...props, title })}
+      onClick={() => open({ ...props, title, basis })}
     >
       {label}
     </button>
@@ -78,30 +77,23 @@ function useMay(need: Need | undefined): boolean {
 /** Shows the dialogs and the outcomes of the actions among its children. */
 export function Actions({ children }: { children: ComponentChildren }) {
   const [opened, open] = useState<Opened | null>(null);
-  const [notices, setNotices] = useState<Notice[]>([]);
+  const [notices, setNotices] = useNotices();
   const replace = (former: Notice, ...next: Notice[]) =>
-    setNotices((all) => [...next, ...all.filter((one) => one !== former)]);
+    setNotices((all) => [...next, ...all.filter((one) => one.id !== former.id)]);
   useEffect(() => {
     const close = () => open(null);
     addEventListener("hashchange", close);
     return () => removeEventListener("hashchange", close);
   }, []);
-  /** Resolves to the error that the dialog is to show, if it is still open and nothing was done. */
+  /** Resolves to the failure that the dialog is to show, if it stays open. */
   const run = async (action: Opened, shown: Preview, form: HTMLFormElement) => {
-    const running = { title: action.title, subject: shown.subject };
-    // A plain success has been read by the time of the next change.
-    setNotices((
-      all,
-    ) => [
-      running,
-      ...all.filter(({ outcome }) => !outcome || outcome.error || outcome.warnings.length || outcome.isReceipt),
-    ]);
+    const running = { id: shown.id, title: action.title, subject: shown.subject };
+    setNotices((all) => [running, ...all.filter((one) => one.id !== shown.id && outlastsNextChange(one))]);
     const outcome = await change(action.name, shown);
-    if (outcome.error && !outcome.isInDoubt && outcome.lines.length === 0 && form.isConnected) {
-      replace(running);
-      return new Error(outcome.error);
-    }
-    replace(running, { ...running, outcome });
+    const isBare = outcome.error !== undefined && outcome.lines.length === 0 && form.isConnected;
+    replace(running, ...isBare && !outcome.isInDoubt ? [] : [{ ...running, outcome }]);
+    // After a lost answer, a dialog stays only so that what was typed is not lost too.
+    if (isBare && (!outcome.isInDoubt || action.children)) return outcome;
     if (!outcome.error && form.isConnected) action.onDone?.(valuesOf(form));
     open((present) => present === action ? null : present);
   };
@@ -109,7 +101,7 @@ export function Actions({ children }: { children: ComponentChildren }) {
     <OpenAction.Provider value={open}>
       {notices.length > 0 && (
         <div class="notices stack">
-          {notices.map((one, at) => <NoticeCard key={at} {...one} dismiss={() => replace(one)} />)}
+          {notices.map((one) => <NoticeCard key={one.id} {...one} dismiss={() => replace(one)} />)}
         </div>
       )}
       {children}
@@ -122,70 +114,40 @@ export function Actions({ children }: { children: ComponentChildren }) {
   );
 }
 
-function NoticeCard({ title, subject, outcome, dismiss }: Notice & { dismiss(): void }) {
-  return (
-    <section class="card stack" role="status" aria-label={`Outcome of ${title}`}>
-      <div class="heading">
-        <div>
-          <strong>{title}{!outcome && " is running…"}</strong>
-          <p class="muted">{subject}</p>
-        </div>
-        <div class="row">
-          {outcome?.isReceipt && (
-            <button type="button" onClick={() => saveReceipt(subject, outcome)}>Download the receipt</button>
-          )}
-          {outcome && <button type="button" aria-label="Dismiss" onClick={dismiss}>×</button>}
-        </div>
-      </div>
-      {outcome && <Lines lines={outcome.lines} />}
-      {outcome?.warnings.map((text) => <p key={text} class="warn">{withLocalTimes(text)}</p>)}
-      <Problem error={outcome?.error ? new Error(outcome.error) : undefined} />
-    </section>
-  );
-}
-
-function saveReceipt(subject: string, { lines, warnings, error }: Outcome): void {
-  save("receipt.txt", [[subject, "", ...lines, ...warnings, ...error ? [error] : [], ""].join("\n")]);
-}
-
-function Lines({ lines }: { lines: readonly string[] }) {
-  // The row of a table must not wrap, or its values would stand under other titles.
-  const shown = lines.map((
-    line,
-    at,
-  ) => [at > 0 && "\n", <span key={at} class={line.includes("  ") ? "cells" : ""}>{withLocalTimes(line)}</span>]);
-  return lines.length === 0 ? null : <pre class="lines" tabIndex={0}>{shown}</pre>;
-}
-
 function ActionForm({ action, run }: {
   action: Opened;
-  run(shown: Preview, form: HTMLFormElement): Promise<Error | undefined>;
+  run(shown: Preview, form: HTMLFormElement): Promise<Outcome | undefined>;
 }) {
   const { label, submit = label, isDangerous, name, input, typedName, children } = action;
   const form = useRef<HTMLFormElement>(null);
   const [edits, setEdits] = useState(0);
-  const [seen, setSeen] = useState<{ edits: number; shown?: Preview; error?: Error }>({ edits: -1 });
+  const [seen, setSeen] = useState<{ edits: number; shown?: Previewed; error?: Error }>({ edits: -1 });
   const [{ isRunning, error }, setState] = useState<{ isRunning?: boolean; error?: Error }>({});
   /** Rises when a person has to read again, and to type the name again. */
   const [readings, setReadings] = useState(0);
-  const readAgain = (error: Error | undefined) => {
-    setState({ error });
+  const [basis] = useState(() => new DialogBasis(name, action.basis));
+  /** How the cluster has changed. It stays in view, since the person may be typing. */
+  const [changes, setChanges] = useState<readonly string[]>([]);
+  /** A confirmation without an answer is sent again as it was, so that it runs only once. */
+  const unanswered = useRef<Previewed | undefined>(undefined);
+  const adopt = (shown: Previewed) => {
+    basis.adopt(shown);
+    if (shown.changes.length === 0) return;
+    setChanges((last) => [...new Set([...last, ...shown.changes])].slice(-TOLD_CHANGES));
     setReadings((last) => last + 1);
   };
   useEffect(() => {
     let isCurrent = true;
-    const look = async (former?: Preview) => {
+    const look = async () => {
       const isFilledIn = form.current!.querySelector(":is(input, select, textarea):invalid:not([name=typed])") === null;
-      const next: { shown?: Preview; error?: Error } = !isFilledIn
+      const next: { shown?: Previewed; error?: Error } = !isFilledIn
         ? {}
-        : await (async () => ({ shown: await preview(name, input(valuesOf(form.current!)), former) }))()
+        : await (async () => ({ shown: await basis.preview(input(valuesOf(form.current!))) }))()
           .catch((error: Error) => ({ error }));
       if (!isCurrent) return;
       setSeen({ edits, ...next });
-      if (next.shown?.changes.length) readAgain(new Error(`Read again: ${next.shown.changes.join("; ")}.`));
-      if (next.error || typeof next.shown?.state.estimate === "number") {
-        timer = setTimeout(look, RENEWAL_MS, next.shown ?? former);
-      }
+      if (next.shown) adopt(next.shown);
+      if (next.error || typeof next.shown?.state.estimate === "number") timer = setTimeout(look, RENEWAL_MS);
     };
     let timer = isRunning ? undefined : setTimeout(look, edits === 0 ? 0 : TYPING_MS);
     return () => {
@@ -204,6 +166,7 @@ function ActionForm({ action, run }: {
     return () => clearTimeout(timer);
   }, [toRead, earlyTries]);
   const isRead = toRead === "" || toRead === read;
+  const untold = changes.filter((text) => !error?.message.includes(text));
   const isBusy = isRunning || seen.edits !== edits;
   const onInput = ({ target }: Event) => {
     setState({ isRunning });
@@ -219,10 +182,17 @@ function ActionForm({ action, run }: {
     if (!isRead) return setEarlyTries((last) => last + 1);
     setState({ isRunning: true });
     try {
-      const shown = !isBusy && seen.shown || await preview(name, input(valuesOf(own)));
-      const refusal = shown.effects.join("\n") === effects ? await run(shown, own) : null;
-      if (refusal) readAgain(refusal);
-      else setState({});
+      const given = input(valuesOf(own));
+      const repeated = unanswered.current?.inputKey === JSON.stringify(given) ? unanswered.current : undefined;
+      const displayed = repeated ?? (isBusy ? undefined : seen.shown);
+      const shown = displayed ?? await basis.preview(given);
+      const isKnown = displayed !== undefined || (shown.changes.length === 0 && shown.effects.join("\n") === effects);
+      if (displayed === undefined) adopt(shown);
+      const failure = isKnown ? await run(shown, own) : undefined;
+      unanswered.current = failure?.isInDoubt && !failure.isAnswer ? shown : undefined;
+      const advice = unanswered.current ? " If you confirm it again unchanged, it is made only once." : "";
+      setState(failure ? { error: new Error(failure.error + advice) } : {});
+      if (failure) setReadings((last) => last + 1);
     } catch (error) {
       setState({ error: error as Error });
     }
@@ -238,6 +208,7 @@ function ActionForm({ action, run }: {
       )}
       <Lines lines={seen.shown?.effects ?? []} />
       {typedName !== undefined && <Field key={readings} label="Type the topic's name" name="typed" required />}
+      {untold.length > 0 && <Problem error={new Error(`Read again: ${untold.join("; ")}.`)} />}
       <Problem error={error ?? seen.error} />
       <button type="submit" class={isDangerous ? "danger" : "primary"} aria-disabled={isBusy || !isRead}>
         {submit}

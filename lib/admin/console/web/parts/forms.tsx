@@ -128,12 +128,12 @@ export function Dialog({ title, isWide, onClose, children }: {
   );
 }
 
-/** Parses lines of `name=value`. @throws {Error} */
+/** Parses lines of `name=value`. A value keeps its spaces. @throws {Error} */
 export function parseKeyValueLines(text: string): [string, string][] {
   return text.split(/\r?\n/).filter((line) => line.trim() !== "").map((line) => {
     const equals = line.indexOf("=");
     if (equals < 1) throw new Error(`Expected name=value, but found: ${line}`);
-    return [line.slice(0, equals).trim(), line.slice(equals + 1).trim()];
+    return [line.slice(0, equals).trim(), line.slice(equals + 1)];
   });
 }
 
@@ -144,5 +144,5 @@ export function OtherSettings() {
 
 /** Parses the field of {@link OtherSettings}. @throws {Error} */
 export function settingsOf(text: string): Record<string, string> {
-  return Object.fromEntries(parseKeyValueLines(text));
+  return Object.fromEntries(parseKeyValueLines(text).map(([name, value]) => [name, value.trim()]));
 }

@@ -1,44 +1,38 @@
 /** The verdict of `kaas health`, and the brokers' recent warnings. */
 
-import type { Cluster, Health } from "../../api.ts";
+import type { Health, Reason } from "../../api.ts";
 import { useAccount } from "../navigation.ts";
 import { useQuery } from "../server.ts";
 import { count, dateTime } from "../words.ts";
 import { Badge, QueryProblem, State } from "./layout.tsx";
 import { Table } from "./table.tsx";
 
-export function servingBrokers({ brokers }: Cluster): number[] {
-  return brokers.flatMap(({ nodeId, state, responds }) =>
-    responds && state !== "down" && state !== "stopped" ? nodeId : []
-  );
+/** The checks that only the page's own reading decides. */
+const OF_THE_READING = ["partitions", "brokers"];
+const WORST_FIRST = ["unavailable", "degraded", "healthy"];
+
+/** Shows nothing to a user who may not ask. @param reasons those of the reading whose figures the page shows */
+export function ClusterVerdict({ reasons }: { reasons: Reason[] | undefined }) {
+  return useAccount().rights.includes("DescribeConfigs") ? <FetchedVerdict seen={reasons} /> : null;
 }
 
-/** Returns how many partitions have no leader that responds. */
-export function unavailableIn(cluster: Cluster): number {
-  const serving = servingBrokers(cluster);
-  return cluster.topics.flatMap(({ leaders }) => leaders).filter((leader) => !serving.includes(leader)).length;
-}
-
-/** Shows nothing to a user who may not ask. */
-export function ClusterVerdict({ cluster }: { cluster: Cluster | undefined }) {
-  return useAccount().rights.includes("DescribeConfigs") ? <FetchedVerdict cluster={cluster} /> : null;
-}
-
-function FetchedVerdict({ cluster }: { cluster: Cluster | undefined }) {
+/** The full check takes seconds if a broker hangs. So it only adds what the figures do not show, such as failing backups. */
+function FetchedVerdict({ seen }: { seen: Reason[] | undefined }) {
   const { data, error } = useQuery("health", {});
-  // A broker that hangs or dies holds the next verdict up for seconds.
-  const isFailing = cluster &&
-    (unavailableIn(cluster) > 0 || cluster.brokers.some((one) => one.workers > 0 && !one.responds));
-  if (isFailing && !error && data?.verdict === "healthy") {
-    return (
-      <p class="card warn" role="status">A broker does not respond, so the health of the cluster is not known yet.</p>
-    );
-  }
   // An old verdict must not outlive the broker that gave it.
-  return error || !data ? <QueryProblem error={error} /> : <Verdict subject="The cluster" {...data} />;
+  const checked = error ? undefined : data;
+  const others = checked?.reasons.filter(({ check }) => !OF_THE_READING.includes(check)) ?? [];
+  const isNew = ({ check, verdict }: Reason) => !others.some((one) => one.check === check && one.verdict === verdict);
+  const reasons = [...seen?.filter(isNew) ?? [], ...others]
+    .sort((a, b) => WORST_FIRST.indexOf(a.verdict) - WORST_FIRST.indexOf(b.verdict));
+  const isKnown = seen && (checked || reasons.some(({ verdict }) => verdict !== "healthy"));
+  if (!isKnown) return <QueryProblem error={error} />;
+  return <Verdict subject="The cluster" reasons={reasons} warnings={checked?.warnings ?? []} />;
 }
 
-export function Verdict({ subject, reasons, warnings }: { subject: string } & Pick<Health, "reasons" | "warnings">) {
+export function Verdict(
+  { subject, reasons, warnings }: { subject: string; reasons: Reason[]; warnings: Health["warnings"] },
+) {
   const verdict = reasons.at(0)?.verdict ?? "healthy";
   return (
     <section class="card stack verdict" aria-label="Health">

@@ -16,9 +16,9 @@ const MAX_SHOWN = 32 * 1024;
 const MAX_INDENT = 40;
 
 /** Returns all of a message that may have been shortened for a list. */
-function whole(topic: string, message: Message): Promise<Message> {
+function whole(topic: string, topicId: string | undefined, message: Message): Promise<Message> {
   const { partition, offset, isCut } = message;
-  return isCut ? query("message", { topic, partition, offset }) : Promise.resolve(message);
+  return isCut ? query("message", { topic, topicId, partition, offset }) : Promise.resolve(message);
 }
 
 function isJson({ format }: Payload): boolean {
@@ -166,15 +166,18 @@ export function MessageDialog({ topic, topicId, messages, opened, open }: {
           />
         </div>
       </div>
-      <MessageView key={title} topic={topic} listed={opened} />
+      <MessageView key={title} topic={topic} topicId={topicId} listed={opened} />
     </Dialog>
   );
 }
 
-function MessageView({ topic, listed }: { topic: string; listed: Message }) {
+function MessageView({ topic, topicId, listed }: { topic: string; topicId: string | undefined; listed: Message }) {
   const { kcat } = useAccount();
   const [answer, setAnswer] = useState<QueryResult<Message>>({});
-  useEffect(() => void whole(topic, listed).then((data) => setAnswer({ data }), (error) => setAnswer({ error })), []);
+  useEffect(
+    () => void whole(topic, topicId, listed).then((data) => setAnswer({ data }), (error) => setAnswer({ error })),
+    [],
+  );
   const { partition, offset } = listed;
   const read = consumeLine(kcat, topic, listed);
   const again = useMemo(() => answer.data && produceLine(kcat, topic, answer.data), [answer]);

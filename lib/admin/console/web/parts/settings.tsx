@@ -18,13 +18,14 @@ function inWords({ name, value }: Setting): string | null {
 export function Settings({ owner, rights }: { owner: SettingsOwner; rights: Right[] }) {
   const [showsAll, setShowsAll] = useState(false);
   const isShown = ({ source, hasEffect }: Setting) => showsAll || source !== "default" || hasEffect;
-  const edit = ({ name, value, source, readOnly, documentation }: Setting) =>
+  const edit = ({ name, value, source, readOnly, documentation, basis }: Setting) =>
     !readOnly && rights.includes("AlterConfigs") && (
       <Action
         label="Edit"
         subject={name}
         submit="Save"
         name="alterSetting"
+        basis={basis}
         input={({ value, reset, all }) => ({
           ...owner,
           ...all && { name: "" },
