@@ -109,8 +109,7 @@ export class Confirmations {
   async #claim(fence: ChangeFence, owner: string, id: string, conditions: readonly Condition[], claim: Claim) {
     const { disk, clock } = this.options;
     const [ownerHash, idHash] = [owner, id].map((text) => createHash("sha256").update(text).digest("hex").slice(0, 32));
-    const fileOf = (name: string) =>
-      new JsonFile(disk, `${this.#folder}/${name}`, claimSchema.parse, { isPrivate: true });
+    const fileOf = (name: string) => new JsonFile(disk, `${this.#folder}/${name}`, claimSchema.parse);
     await makeDurableFolder(disk, this.#folder);
     await disk.refresh(this.#folder);
     const all = (await disk.list(this.#folder)).map(({ name }) => FILE_NAME.exec(name)).filter((one) => one !== null);
