@@ -195,6 +195,7 @@ export async function planTopicDeletion(client: ClusterClient, params: TopicDele
 
 /** Deletes by ID where the caller may know it, so that a repeated request cannot reach a later topic of the same name. */
 async function deleteTopics(client: ClusterClient, topics: readonly TopicMetadata[]) {
+  const unanswered = client.connectionFailures;
   const { responses } = await client.controller(deleteTopicsRequest, deleteTopicsResponse, {
     topics: topics.map(({ name, topicId }) => ({ name: topicId === ZERO_UUID ? name : null, topicId })),
     topicNames: topics.map(({ name }) => name!),
@@ -204,7 +205,8 @@ async function deleteTopics(client: ClusterClient, topics: readonly TopicMetadat
   const results = responses.map((one) => ({ ...one, name: one.name ?? names.get(one.topicId)! }));
   // A topic that is absent now may have been deleted by an attempt whose answer was lost.
   const isGone = ({ errorCode }: TopicResult) =>
-    errorCode === ErrorCode.NONE || errorCode === ErrorCode.UNKNOWN_TOPIC_ID;
+    errorCode === ErrorCode.NONE ||
+    (errorCode === ErrorCode.UNKNOWN_TOPIC_ID && client.connectionFailures > unanswered);
   return { deleted: results.filter(isGone), refused: results.filter((one) => !isGone(one)) };
 }
 

@@ -85,7 +85,8 @@ function targetsOf({ topics }: DeletingBroker, specs: readonly TopicRequest[], a
     if ((name === null) === (topicId === ZERO_UUID)) {
       malformed.push(invalid(spec, "expected either a topic name or a topic id"));
     } else if (name === null) {
-      const topic = topics.getById(topicId) ?? refuse(ErrorCode.UNKNOWN_TOPIC_ID, `no topic has the id ${topicId}`);
+      const topic = topics.getById(topicId) ?? internalTopicRefusal(topics.readable.getById(topicId)?.name ?? "") ??
+        refuse(ErrorCode.UNKNOWN_TOPIC_ID, `no topic has the id ${topicId}`);
       byId.set(topicId, byId.has(topicId) ? repeated(spec) : authorized(access, { spec, topic }));
     } else {
       const topic = topics.get(name) ?? internalTopicRefusal(name) ?? unknownTopic(name);
