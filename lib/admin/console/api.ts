@@ -3,7 +3,8 @@
  * with `{ error }`. Times are in ms since 1970, and rates are per second. Null means unknown, or not permitted.
  */
 
-import type { Output as BrokerOutput } from "../../operations/table.ts";
+import type { TopicPartition } from "../../base/topic_partition.ts";
+import type { Input as BrokerInput, Output as BrokerOutput } from "../../operations/table.ts";
 import type { Acl, AclOperation, ResourceKind } from "../../security/authorization/acl.ts";
 import type { RecoveryChanges, RecoveryQueries } from "./recovery_api.ts";
 
@@ -123,10 +124,7 @@ export type Input<Name extends keyof Queries> = Parameters<Queries[Name]>[0];
 export type Output<Name extends keyof Queries> = ReturnType<Queries[Name]>;
 type Nothing = Record<string, never>;
 
-export interface TopicPartition {
-  topic: string;
-  partition: number;
-}
+export type { TopicPartition };
 
 /** One partition, or with null all that the topic has at the time of the preview. */
 interface Partitions {
@@ -220,12 +218,7 @@ export interface Cluster {
   moves: Move[];
 }
 
-export interface RebalanceParams {
-  /** By default, the policy stays. */
-  by?: "count" | "load";
-  /** Whether to forget manually chosen leaders. */
-  release: boolean;
-}
+export type RebalanceParams = Pick<BrokerInput<"Rebalance">, "by"> & { release: boolean };
 
 export interface RebalancePlan {
   moves: readonly { partition: string; from: number; to: number }[];

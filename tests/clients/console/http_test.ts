@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { operations } from "../../../lib/admin/console/server/thread.ts";
 import type { Message, OffsetRange, Search } from "../../../lib/admin/console/api.ts";
+import { operations } from "../../../lib/admin/console/server/thread.ts";
 import { produceLine } from "../../../lib/admin/console/web/kcat.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { orders, searchOf, type Served, startServed } from "./served.ts";

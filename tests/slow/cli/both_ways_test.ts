@@ -225,7 +225,7 @@ async function startSite(store) {
 /** Leaves out what differs between two clusters: IDs, times, folders and sizes. */
 function general(text) {
   return text.replace(
-    /(?<=in cluster )\S+|[\w-]{36}|\d{8}-\d{6}-\w{6}|\d{4}-?\d\d-?\d\dT[\w:.-]+|file:\S+|[\d.]+ (Ki)?B\b/g,
+    /(?<=Done at ).*|[\w-]{36}|\d{8}-\d{6}-\w{6}|\d{4}-?\d\d-?\d\dT[\w:.-]+|file:\S+|[\d.]+ (Ki)?B\b/g,
     "…",
   ).replace(
     / +/g,
