@@ -62,7 +62,7 @@ export class TopicRestore {
   async restore(own: string | null, params: RestoreOrder, supervision: Supervision): Promise<TopicRestoreReport> {
     const { disk, clock, random, clusterId, folders, topicStore, stores, recovery, snapshots } = this.options;
     const found = await this.#assessTopic(own, params);
-    const point = requirePoint(found, params.acceptsLosses || params.validateOnly);
+    const point = requirePoint(found, params.acceptsLosses);
     const { backup: { url, ...backup }, topics: [topic], takenMs, lacks, unreadBytes } = point;
     const { newName: name, configs } = params;
     const planned = recovery.retentionOf({ topic, configs });
@@ -181,10 +181,10 @@ export class TopicRestore {
   /** Finds the last point that has the topic, or the point of the wanted time. */
   async #assessTopic(
     own: string | null,
-    { url: given, backup, topic, timeMs, acceptsLosses }: RestoreOrder,
+    { url: given, backup, topic, timeMs, acceptsLosses, validateOnly }: RestoreOrder,
   ): Promise<Assessment> {
     const choice = { topic, id: backup ?? undefined, timeMs: timeMs < 0 ? undefined : timeMs };
-    const readBytes = acceptsLosses ? Infinity : SAMPLE_BYTES;
+    const readBytes = acceptsLosses && !validateOnly ? Infinity : SAMPLE_BYTES;
     const query = {
       ...choice,
       readBytes,

@@ -172,7 +172,8 @@ export async function planCopy(
     const options = { subject: `topic ${newName}`, conditions: conditionsOf(topics), progress };
     const given = { ...order, validateOnly, endOffsets };
     if ("backup" in from) {
-      const acceptsLosses = from.acceptsLosses && !validateOnly;
+      // A dry run shows what is missing, instead of being refused for it.
+      const acceptsLosses = from.acceptsLosses || isDryRun;
       const report = await call(client, "RestoreTopic", { ...given, ...from, acceptsLosses }, options);
       const warnings = validateOnly ? [] : absentGroups(topic, groups, report.groups);
       const notes = earlierTopicLines(params, report);

@@ -41,8 +41,8 @@ export const snapshots = {
   ),
   cloneTopic: change(
     { snapshot: text, topic: text, newName: text, settings: textsByName.optional() },
-    ({ snapshot, ...params }, client) =>
-      planCopy(client, { kind: "clone", ...params, from: { snapshot, acceptsLosses } }),
+    (params, client) =>
+      planCopyFor(client, params, { ...params, kind: "clone", from: { snapshot: params.snapshot, acceptsLosses } }),
   ),
   restoreTopic: change(
     { snapshot: text, topic: text, endOffsets },
