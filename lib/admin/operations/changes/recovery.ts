@@ -8,7 +8,7 @@ import { ErrorCode } from "../../../base/errors.ts";
 import { tableLines } from "../../../base/text_table.ts";
 import { activeGroupsText } from "../../../broker/backup/snapshots/active_groups.ts";
 import type { Ends } from "../../../broker/backup/snapshots/snapshot_participant.ts";
-import type { ClusterClient } from "../../../network/client/cluster_client.ts";
+import type { ClusterClient, TopicMetadata } from "../../../network/client/cluster_client.ts";
 import type { Output } from "../../../operations/table.ts";
 import { call } from "../call.ts";
 import { restoreLines, retentionLines } from "../restore_text.ts";
@@ -27,8 +27,13 @@ interface Recovery {
   readonly newName: string;
   /** Override the topic's former settings. */
   readonly settings?: Settings | undefined;
-  /** Where the replaced topic ended in the preview that was confirmed. */
-  readonly endOffsets?: Ends | undefined;
+  /** The replaced topic as it was in the preview that was confirmed. */
+  readonly counted?: { readonly topicId: string; readonly endOffsets?: Ends | undefined } | undefined;
+}
+
+/** The ends of another topic of that name say nothing. The plan's basis tells that it was replaced. */
+function confirmedEnds({ counted }: Recovery, replaced: TopicMetadata | undefined): Ends | undefined {
+  return counted?.topicId === replaced?.topicId ? counted?.endOffsets : undefined;
 }
 
 export interface Undeletion extends Recovery {
@@ -39,7 +44,7 @@ export interface Undeletion extends Recovery {
 }
 
 export async function planUndeletion(client: ClusterClient, params: Undeletion): Promise<Plan<Undeletion>> {
-  const { topic, topicId, newName, replaces = false, endOffsets } = params;
+  const { topic, topicId, newName, replaces = false } = params;
   const found = (await listDeletedTopics(client)).filter((one) =>
     one.name === topic && one.topicId === (topicId ?? one.topicId)
   );
@@ -67,15 +72,15 @@ export async function planUndeletion(client: ClusterClient, params: Undeletion):
   const endangered = endangeredRecords(order.configs).map((text) =>
     `${newName}: records ${text} may be deleted for good.`
   );
-  const tried = { topic, topicId: order.topicId, newName, endOffsets };
+  const tried = { topic, topicId: order.topicId, newName, endOffsets: confirmedEnds(params, present) };
   const trial = isTaken ? await call(client, "TryUndelete", tried, { subject }) : null;
   if (trial) requireUnused(newName, trial);
   const drop = trial && await dropOf(client, newName, trial);
   const dropped = drop ? [drop.line()] : [];
-  const pinned = { endOffsets: endOffsets ?? drop?.endOffsets };
+  const endOffsets = tried.endOffsets ?? drop?.endOffsets;
   return {
     subject: `the deleted topic ${topic}`,
-    pinned: { ...params, ...pinned },
+    pinned: drop ? { ...params, counted: { topicId: present.topicId, endOffsets } } : params,
     loss: jointLoss([
       !isTaken ? null : {
         question: `Replace ${newName}?`,
@@ -101,7 +106,7 @@ export async function planUndeletion(client: ClusterClient, params: Undeletion):
       const result = await call(
         client,
         "UndeleteTopic",
-        { ...order, ...pinned },
+        { ...order, endOffsets },
         { subject, conditions: conditionsOf([present]), progress },
       );
       const left = counted(result.leftGroupCount, "group");
@@ -189,20 +194,20 @@ export async function planCopy(
     return { report, notes, lines: (notes) => [...cloneLines(params, report), ...notes], warnings };
   };
   // A plain clone has no preview, and its trial would take a second snapshot.
-  const trial = isOfLive && timeMs < 0 && !replaces ? null : await attempt(true, params.endOffsets);
+  const trial = isOfLive && timeMs < 0 && !replaces ? null : await attempt(true, confirmedEnds(params, replaced));
   if (trial && !isDryRun) requireUnused(topic, trial.report);
   if ("snapshot" in from && trial?.notes.length && !isDryRun && !from.acceptsLosses) {
     throw new CommandFailure(`${trial.notes.join(" ")} Add ${ACCEPT_DATA_LOSS} to continue without those records.`);
   }
   const drop = trial && await dropOf(client, topic, trial.report);
-  const endOffsets = params.endOffsets ?? drop?.endOffsets;
+  const endOffsets = confirmedEnds(params, replaced) ?? drop?.endOffsets;
   const schemas = trial && "schemas" in trial.report ? trial.report.schemas : { versions: [], highestIds: [] };
   const givenUp = "backup" in from && from.acceptsLosses ? ["The records that the backup lacks are given up."] : [];
   // The source of a copy keeps these records, so they alone are no reason to ask.
   const endangered = endangeredRecords(order.configs).map((text) => `${newName}: records ${text} may be deleted.`);
   return {
     subject: `topic ${topic}`,
-    pinned: { ...params, endOffsets },
+    pinned: replaced ? { ...params, counted: { topicId: replaced.topicId, endOffsets } } : params,
     loss: !drop || isDryRun ? null : {
       question: `Replace ${topic}?`,
       effects: [

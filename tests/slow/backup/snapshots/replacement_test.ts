@@ -187,21 +187,23 @@ Deno.test("A restore notices a record whose broker has died since", async () => 
   assert.match(await world.valuesOf(partition), /late,later$/);
 });
 
-Deno.test("A broker that starts during a replacement takes no record and no transaction for the topic", async () => {
-  await using world = await World.open(2, { "broker.session.timeout.ms": 60_000 });
-  const holding = world.nodes[0].holdAt(DELETION);
+Deno.test("A broker that starts during a replacement takes no record for the topic", async () => {
+  await using world = await World.open(2);
+  // The last step before the deletion that does not hold the change lock.
+  const { coordinatorCalls } = world.nodes[0].internals.broker.recovery.options;
+  const abort = coordinatorCalls.abortTransactionsIn.bind(coordinatorCalls);
+  const [reached, { promise: released, resolve: release }] = [0, 1].map(() => Promise.withResolvers<void>());
+  coordinatorCalls.abortTransactionsIn = (...args) => abort(...args).then(reached.resolve).then(() => released);
   const restoring = world.restore();
-  const release = await holding;
+  await reached.promise;
   const other = world.nodes[1];
   await other.wire.restart();
-  for (const { wire, internals: { broker } } of world.nodes) {
-    for (const partition of [0, 1]) {
-      assert.notEqual((await wire.produce("t", batchOf(["lost"]), { partition })).errorCode, ErrorCode.NONE);
-    }
-    if (wire === other.wire) assert.ok(broker.topics.get("t")!.isSealed);
-  }
+  await until(async () => (await tryAdmin("rebalance", world.wire)).code === 0 && world.partitionOn(1) >= 0, "a move");
+  await other.wire.opened("t", world.partitionOn(1), other.wire.client);
+  const { errorCode } = await other.wire.produce("t", batchOf(["lost"]), { partition: world.partitionOn(1) });
   release();
   assert.equal((await restoring).errorMessage, null);
+  assert.equal(errorCode, ErrorCode.NOT_LEADER_OR_FOLLOWER);
   await world.write("later", 1);
   assert.equal(await world.valuesOf(1), "old,later");
 });

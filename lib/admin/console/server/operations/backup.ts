@@ -1,11 +1,10 @@
 /** Backups. */
 
 import { flag, text } from "../../../../operations/declaration.ts";
-import { endOffsets } from "../../../../operations/recovery.ts";
 import { planBackup, planVerification } from "../../../operations/changes/backup.ts";
 import { backupHealth } from "../../../operations/health.ts";
 import { change, query, textsByName } from "./operation.ts";
-import { planCopyFor } from "./snapshots.ts";
+import { counted, planCopyFor } from "./snapshots.ts";
 
 export const backup = {
   backup: query({}, (_, client) => backupHealth(client)),
@@ -19,7 +18,7 @@ export const backup = {
       settings: textsByName.optional(),
       acceptsLosses: flag,
       isEarlier: flag,
-      endOffsets,
+      counted,
     },
     (params, client) => {
       const { topic, newName, backup, acceptsLosses } = params;

@@ -12,6 +12,8 @@ import { listDeletedTopics, listSnapshots } from "../../../operations/snapshots.
 import { bringSchemas } from "../../../schemas/copy_registry.ts";
 import { change, query, textsByName } from "./operation.ts";
 
+/** See `Copy`. */
+export const counted = z.strictObject({ topicId: z.guid(), endOffsets }).optional();
 const deletedTopic = { topic: text, topicId: z.guid() };
 
 /** The preview shows what a snapshot lacks, and the person confirms that. */
@@ -20,13 +22,13 @@ const acceptsLosses = true;
 /** Plans a copy for a dialog, whose parameters have another shape. */
 export async function planCopyFor<Params>(client: ClusterClient, params: Params, copy: Copy): Promise<Plan<Params>> {
   const plan = await planCopy(client, copy, bringSchemas);
-  return { ...plan, pinned: { ...params, endOffsets: plan.pinned!.endOffsets } };
+  return { ...plan, pinned: { ...params, counted: plan.pinned!.counted } };
 }
 
 export const snapshots = {
   deletedTopics: query({}, async (_, client) => (await listDeletedTopics(client)).toReversed()),
   undeleteTopic: change(
-    { ...deletedTopic, newName: text, replaces: z.boolean().optional(), settings: textsByName.optional(), endOffsets },
+    { ...deletedTopic, newName: text, replaces: z.boolean().optional(), settings: textsByName.optional(), counted },
     (params, client) => planUndeletion(client, params),
   ),
   purgeTopic: change(deletedTopic, (params, client) => planTopicPurge(client, params)),
@@ -45,7 +47,7 @@ export const snapshots = {
       planCopyFor(client, params, { ...params, kind: "clone", from: { snapshot: params.snapshot, acceptsLosses } }),
   ),
   restoreTopic: change(
-    { snapshot: text, topic: text, endOffsets },
+    { snapshot: text, topic: text, counted },
     (params, client) => {
       const from = { snapshot: params.snapshot, acceptsLosses };
       return planCopyFor(client, params, { ...params, kind: "restore", newName: params.topic, from });
