@@ -4,6 +4,8 @@ import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { backup as dialogs } from "../../../lib/admin/console/server/operations/backup.ts";
 import { RegistryClient } from "../../../lib/admin/schemas/client.ts";
+import { offsetEntry, readEntry } from "../../../lib/coordinator/groups/group_store.ts";
+import { offsetsMovedBack } from "../../../lib/coordinator/groups/restored_groups.ts";
 import { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
 import { archived } from "../../support/backup/support.ts";
 import { WireBroker } from "../../support/brokers/wire_broker.ts";
@@ -97,4 +99,26 @@ Deno.test("The console names an earlier topic of the same name in its preview, a
   });
   await wire.opened("old");
   assert.equal((await wire.listOffset("old", -1)).offset, 3);
+});
+
+Deno.test("Giving up what the volume has lost first names it, and says that the backup may have it", async () => {
+  using store = temporaryFolder();
+  await using wire = await WireBroker.start({ "backup.url": store.url });
+  await wire.createTopic("sales");
+  await wire.append("sales", { records: [{ value: "a" }] });
+  await admin("backup run", wire);
+  await wire.restart(() => Deno.remove(`${wire.folder}/sales`, { recursive: true }));
+  await tryAdmin("backup run", wire);
+  const { loss } = await withClient(wire, (client) => dialogs.runBackup.plan({ acceptsLosses: true }, client));
+  assert.match(loss.estimate.lines.join(), /sales/);
+  assert.match(loss.effects.join(), /restore it from the backup first/);
+});
+
+Deno.test("The restore of a cluster takes the metadata from all commits in a partition that lacks records", () => {
+  const commit = { leaderEpoch: 3, metadata: "map", committedAtMs: 1, expiresAtMs: -1, sequence: 1 };
+  const entries = [[0, 7], [0, 157], [1, 157]].map(([partition, offset], at) =>
+    offsetEntry(`g${at}`, "t", partition, { ...commit, offset })
+  );
+  const changed = offsetsMovedBack(entries, (_, partition) => partition === 0 ? 100 : Infinity).map(readEntry);
+  assert.deepEqual(changed.map(({ offset }) => [offset.offset, offset.metadata]), [[7, ""], [100, ""]]);
 });
