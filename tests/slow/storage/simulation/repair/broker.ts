@@ -16,6 +16,7 @@ import type { CoordinatorCalls } from "../../../../../lib/broker/backup/snapshot
 import { TopicCopies } from "../../../../../lib/broker/backup/snapshots/topic_copies.ts";
 import { TopicHistory } from "../../../../../lib/broker/backup/snapshots/topic_history.ts";
 import { TopicRecovery } from "../../../../../lib/broker/backup/snapshots/topic_recovery.ts";
+import { TopicReplacements } from "../../../../../lib/broker/backup/snapshots/topic_replacement.ts";
 import { createTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import { BrokerHealth, type MonitoredNode } from "../../../../../lib/broker/health/broker_health.ts";
 import { logConfigLookup } from "../../../../../lib/broker/partitions/create_storage.ts";
@@ -27,7 +28,6 @@ import type { Arrival } from "../../../../../lib/broker/partitions/partition_mov
 import { WalSweeper, type WalSweeperOptions } from "../../../../../lib/broker/partitions/wal/wal_sweeper.ts";
 import { coordinatorKinds } from "../../../../../lib/cluster/membership/shard_layout.ts";
 import { FULL_SIZES } from "../../../../../lib/config/memory_plan.ts";
-import { ZERO_UUID } from "../../../../../lib/protocol/schema.ts";
 import { inlineCleaner } from "../../../../../lib/storage/compaction/cleaning_task.ts";
 import type { ErasurePlan } from "../../../../../lib/storage/erasure/log_eraser.ts";
 import { ignoreDiskError } from "../../../../../lib/volume/disk/disk.ts";
@@ -68,6 +68,7 @@ export class RepairBroker {
   readonly #backups: BackupLeader;
   readonly #mover: SegmentMover;
   readonly #recovery: TopicRecovery;
+  readonly #replacements: TopicReplacements;
   readonly #health: BrokerHealth;
 
   private constructor(private readonly node: TestBroker, private readonly options: RepairBrokerOptions) {
@@ -134,6 +135,8 @@ export class RepairBroker {
       return request.step === "release" ? { ...reply, cuts: [...reply.cuts, ...SHARD_CUTS] } : reply;
     };
     const parts = { ...platform, config, dataFolder, folders, cluster, topics, snapshotStore: snapshots.store };
+    const own = { nodeId: broker.nodeId, session: { brokerEpoch: 0 }, coordinatorCalls: NO_COORDINATORS };
+    this.#replacements = new TopicReplacements({ ...parts, ...own, topicStore, snapshots });
     this.#recovery = new TopicRecovery({
       ...parts,
       topicStore,
@@ -143,6 +146,7 @@ export class RepairBroker {
       copies: new TopicCopies({ ...parts, topicStore, resources: storage.resources, erasures: storage.erasures }),
       erasures: storage.erasures,
       coordinatorCalls: NO_COORDINATORS,
+      replacements: this.#replacements,
     });
     this.#health = new BrokerHealth(
       platform.clock,
@@ -231,14 +235,25 @@ export class RepairBroker {
   }
 
   undelete(): Promise<boolean> {
-    const order = { topic: "t", topicId: ZERO_UUID, newName: "t", replaces: false, movesGroup: () => true };
-    return this.#attempt("undelete", this.#recovery.undelete(order));
+    const order = { topic: "t", newName: "t", replaces: false, movesGroup: () => true };
+    const undeleting = this.#recovery.deleted()
+      .then((all) => this.#recovery.undelete({ ...order, topicId: all.at(-1)?.topicId }));
+    return this.#attempt("undelete", undeleting);
   }
 
   /** Replaces the topic with a clone of itself, and purges the original. */
   clone(): Promise<boolean> {
-    const order = { topic: "t", newName: "t", snapshot: null, timeMs: -1, groups: [], validateOnly: false };
-    const purge = () => this.#recovery.purge({ topic: "t", topicId: ZERO_UUID });
+    const order = {
+      topic: "t",
+      newName: "t",
+      replaces: true,
+      snapshot: null,
+      timeMs: -1,
+      groups: [],
+      validateOnly: false,
+    };
+    const topicId = this.node.broker.topics.get("t")?.topicId;
+    const purge = () => this.#recovery.purge({ topic: "t", topicId });
     return this.#attempt("clone", this.#recovery.clone(order).then(purge));
   }
 
