@@ -17,13 +17,7 @@ import { nullIfUnreachable } from "./status.ts";
 import { topicUsage } from "./topic_usage.ts";
 
 /** A partition's state on one broker. */
-export interface ReportedPartition {
-  readonly topic: string;
-  readonly partition: number;
-  readonly state: string;
-  readonly since: string;
-  readonly why: string;
-}
+export type ReportedPartition = Output<"DescribeHealth">["partitions"][number];
 
 const TIMEOUT_MS = 5000;
 const NAMED_TOPICS = 3;

@@ -96,6 +96,7 @@ function timeOf(position: Position | null | undefined): number | undefined {
 function refusingOthers(client: ClusterClient, topicIds: ReadonlyMap<string, string | undefined>): Brokers {
   return {
     timeoutMs: client.timeoutMs,
+    waitsForStorage: client.waitsForStorage,
     node: client.node.bind(client),
     async metadata(names) {
       const reply = await client.metadata(names);

@@ -6,6 +6,7 @@
 import type { Clock } from "../../base/clock.ts";
 import type { Principal } from "../../base/principal.ts";
 import type { ConnectionState, RequestContext } from "../../network/server/handler.ts";
+import type { Output } from "../../operations/table.ts";
 import { Flow, type Rates } from "./flow.ts";
 
 /** Clients choose their IDs. At this many, the quietest are forgotten, and further ones are counted as {@link OTHERS}. */
@@ -48,17 +49,6 @@ interface Attribution {
   readonly principal: Principal;
   readonly clientId: string | null;
   readonly softwareName: string | null;
-}
-
-export interface MeasuredClient extends Omit<Rates, "recordsInPerSecond"> {
-  readonly user: string;
-  readonly clientId: string;
-  readonly address: string;
-  readonly library: string;
-  readonly connections: number;
-  readonly throttleMs: number;
-  /** The busiest first. */
-  readonly topics: readonly string[];
 }
 
 export class ClientTraffic {
@@ -123,7 +113,7 @@ export class ClientTraffic {
   }
 
   /** Lists all clients with all their traffic, or those of a topic with the records of that topic. */
-  list(ofTopic: string | null): MeasuredClient[] {
+  list(ofTopic: string | null): Output<"DescribeClients"> {
     const nowMs = this.clock.monotonicMs();
     const open = this.#connections.entries().filter(([{ waits }]) => !waits.isClosed);
     const connections = Map.groupBy(open, ([, { client }]) => client);

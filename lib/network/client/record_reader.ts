@@ -107,9 +107,11 @@ export class RecordReader {
     until: Position | null,
   ): Promise<void> {
     const starts = await this.#offsetsAt(keys, EARLIEST);
-    const ends = await this.#offsetsAt(keys, LATEST);
+    // The high watermarks come first, or records that arrive in between would seem to wait for a transaction.
+    const watermarks = await offsetsAt(this.leaders, keys, LATEST);
+    const ends = this.#isolationLevel === 0 ? watermarks : await this.#offsetsAt(keys, LATEST);
     // An offset behind an open transaction is in the log, and must not be moved back.
-    const logEnds = this.#isolationLevel === 0 ? ends : await offsetsAt(this.leaders, keys, LATEST);
+    const logEnds = ends.map((end, at) => Math.max(end, watermarks[at]));
     const resolve = async (position: Position, atEnd: number[]): Promise<number[]> => {
       if (typeof position === "string") return position === "start" ? starts : atEnd;
       if ("offset" in position) return keys.map(() => position.offset);

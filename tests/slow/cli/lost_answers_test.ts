@@ -132,6 +132,11 @@ Deno.test("Any broker answers a repeated confirmation with its first outcome", a
     assert.deepEqual([second, first.error, await recordCount(site, "t")], [first, undefined, 4]);
   });
 
+  await t.step("but no record gets onto the volume that way", async () => {
+    const query = { id: crypto.randomUUID(), body: { topic: "t", partition: 0, offset: 0 } };
+    assert.match((await send(site, "message", query)).error, /only a change can be confirmed/);
+  });
+
   await t.step("an answer that is lost between the console and a broker", async () => {
     const cloning = await previewed(other, "cloneTopic", {
       snapshot: (await listed(site, "snapshots list"))[0].id,

@@ -30,6 +30,8 @@ export type Task =
     readonly kind: "operation";
     readonly name: string;
     readonly body: string;
+    /** Whether the answer is kept on the volume, where no record may get. */
+    readonly isConfirmation: boolean;
     readonly who: Identity;
     readonly home: HostBroker;
   }

@@ -171,9 +171,10 @@ export class Gateway {
     }
     const who = { user: authentication.isSecured ? principal.name : null, clientHost };
     const client = clientOf({ principal, clientHost });
-    const run = () => this.#withinBudget({ kind: "operation", name, body, who, home }, client);
     const id = headers.get("kaas-confirmation");
-    if (id !== null && !home.isReadOnly) return await this.#confirm(principal.name, `${id} ${name}`, run);
+    const isConfirmation = id !== null && !home.isReadOnly;
+    const run = () => this.#withinBudget({ kind: "operation", name, body, isConfirmation, who, home }, client);
+    if (isConfirmation) return await this.#confirm(principal.name, `${id} ${name}`, run);
     return await (name === "message" ? this.#opening.run(client, run) : run());
   }
 

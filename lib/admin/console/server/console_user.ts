@@ -55,7 +55,14 @@ export class ConsoleUser {
 
   #newClient(): ClusterClient {
     const bootstrap = [this.home.listener.advertised];
-    return new ClusterClient({ bootstrap, timeoutMs: TIMEOUT_MS, clientId: "kaas-console", connect: this.#connect });
+    const client = new ClusterClient({
+      bootstrap,
+      timeoutMs: TIMEOUT_MS,
+      clientId: "kaas-console",
+      connect: this.#connect,
+    });
+    client.waitsForStorage = false;
+    return client;
   }
 
   readonly #connect: Connect = async ({ host, port }, signal) => {

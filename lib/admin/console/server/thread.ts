@@ -51,11 +51,17 @@ function explain(error: unknown): string | null {
   return isExpected ? (error as Error).message : null;
 }
 
-async function operate({ name, body, who, home }: Task & { kind: "operation" }, id: number): Promise<Reply> {
+async function operate(
+  { name, body, isConfirmation, who, home }: Task & { kind: "operation" },
+  id: number,
+): Promise<Reply> {
   const consoleUser = ConsoleUser.of(who, home);
   const operation = operations.get(name.replace(/\/preview$/, ""));
   if (operation === undefined) return jsonReply({ error: "there is no such operation" }, 404);
   if ("plan" in operation && home.isReadOnly) return jsonReply({ error: "this console is read-only" }, 403);
+  if (isConfirmation && ("run" in operation || name.endsWith("/preview"))) {
+    return jsonReply({ error: "only a change can be confirmed" }, 400);
+  }
   const given = JSON.parse(body);
   const params = operation.input.parse(given) as never;
   if ("run" in operation) {
