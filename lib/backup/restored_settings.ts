@@ -16,6 +16,7 @@ import {
   parseOverrides,
   type TopicOverrides,
 } from "../config/topic_config.ts";
+import type { Output } from "../operations/table.ts";
 import { logConfigOf } from "../storage/log/log_config.ts";
 import type { RemoteReader } from "../storage/remote/remote_reader.ts";
 import { retentionDueMs } from "../storage/unopened_log.ts";
@@ -28,12 +29,7 @@ type Limit = (typeof LIMITS)[number];
 export type GivenSettings = readonly { readonly name: string; readonly value: string }[];
 
 /** The retention limits of a restored, cloned or undeleted topic. Empty if its `cleanup.policy` deletes no segments. */
-export type RetentionReport = readonly {
-  readonly name: Limit;
-  readonly value: string;
-  /** The value that would have deleted records; null unless the limit was lifted. */
-  readonly liftedFrom: string | null;
-}[];
+export type RetentionReport = Output<"CloneTopic">["retention"];
 
 export interface RestoredSettingsOptions {
   readonly disk: ReadOnlyDisk;

@@ -38,6 +38,8 @@ export const CI_FILES: Readonly<Record<string, number>> = {
   "tests/slow/backup/record_identity_test.ts": 25,
   "tests/slow/backup/topic_life_test.ts": 25,
   "tests/slow/backup/erasure_test.ts": 29,
+  "tests/slow/backup/snapshots/replacement_test.ts": 45,
+  "tests/slow/cli/lost_answers_test.ts": 35,
   "tests/labs/nfs/essentials_test.ts": 176,
   "tests/slow/backup/snapshots/failover_test.ts": 6,
   "tests/slow/cluster/cluster_test.ts": 145,
@@ -65,6 +67,9 @@ export const CI_FILES: Readonly<Record<string, number>> = {
   // Each other feature, from end to end.
   "tests/slow/metrics/bad_day_test.ts": 17,
   "tests/clients/console/dialogs_test.ts": 51,
+  "tests/clients/console/basis_test.ts": 25,
+  "tests/clients/console/selection_test.ts": 25,
+  "tests/slow/backup/restored_meaning_test.ts": 15,
   "tests/slow/security/lockout_test.ts": 6,
   "tests/slow/cli/situations_test.ts": 70,
   "tests/slow/test_broker/aimed_faults_test.ts": 8,

@@ -14,10 +14,10 @@ import * as z from "zod";
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { settleAll } from "../../base/async/settle_all.ts";
 import { type Clock, expiryMs } from "../../base/clock.ts";
-import type { OffsetRange } from "../../base/offset_range.ts";
 import { journalKinds } from "../../cluster/membership/shard_layout.ts";
 import { DataFolders } from "../../cluster/topics/data_folders.ts";
 import { topicDefinition } from "../../cluster/topics/deleted_topics.ts";
+import type { Output } from "../../operations/table.ts";
 import { holesOf, type LogImage } from "../../storage/image/log_image.ts";
 import { type Disk, ignoreDiskError, ignoreGone } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
@@ -220,11 +220,7 @@ export class SnapshotStore {
 }
 
 /** Offsets that a partition had lost when a snapshot was made. */
-export interface SnapshotHole {
-  readonly topic: string;
-  readonly partition: number;
-  readonly offsets: readonly OffsetRange[];
-}
+export type SnapshotHole = Output<"CreateSnapshot">["holes"][number];
 
 export function holesIn({ topics }: Snapshot, partitions: readonly SavedPartition[]): SnapshotHole[] {
   const names = new Map(topics.map(({ topicId, name }) => [topicId, name]));

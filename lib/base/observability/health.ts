@@ -195,6 +195,7 @@ export function brokerProblems(
     /** What a dedicated controller reports of itself. */
     readonly controllerProblems: readonly string[];
     readonly lostFiles: number;
+    readonly unreplacedTopics?: readonly string[] | undefined;
     readonly vanishedTopics?: readonly string[];
     readonly damaged: readonly PartitionDamage[];
     /** One line for each partition whose remote segments cannot be read, or that cannot be healed now. */
@@ -242,6 +243,10 @@ export function brokerProblems(
         repairAdvice(state.folders[0].path)
       }`,
   );
+  for (const name of state.unreplacedTopics ?? []) {
+    const topic = withDetails ? name : "TOPIC";
+    add("restore", `${topic} is being replaced, which cannot be finished or taken back yet; the log says why`);
+  }
   const losses = damaged.flatMap((damage) => damageTexts(damage, state.folders[0].path));
   const named = withDetails ? losses.slice(0, LISTED_PARTITIONS) : [];
   for (const text of named) add("damage", text);

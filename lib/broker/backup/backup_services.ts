@@ -70,6 +70,8 @@ export interface BackupServices extends BackupScheduler {
   learnErasures(): Promise<void>;
   /** Returns the command that removes the manual snapshots in a data folder, if that is short of space. */
   snapshotRemedy(folder: string): string | undefined;
+  /** See `TopicReplacements`. */
+  unreplacedTopics(): string[];
   /** Resolves with the reason when another site has taken over. */
   readonly demoted: Promise<string>;
 }
@@ -231,6 +233,7 @@ export function createBackupServices(platform: Platform, options: BackupServices
     },
     snapshotRemedy: (folder) =>
       spaces.some((space) => space.folder === folder && space.isShort) ? maintenance.remedyFor(folder) : undefined,
+    unreplacedTopics: () => replacements.unreplacedTopics(),
     backups: scheduler.backups,
     demoted: demotion.ended,
     start,

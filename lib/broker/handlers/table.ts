@@ -21,12 +21,9 @@ import {
 } from "./authentication/delegation_tokens.ts";
 import { describeUserScramCredentialsHandler } from "./authentication/describe_user_scram_credentials.ts";
 import { saslAuthenticateHandler, saslHandshakeHandler } from "./authentication/sasl.ts";
-import { incrementStepHandler } from "./backup/backup.ts";
-import { snapshotStepHandler } from "./backup/snapshots.ts";
-import { abortTransactionsHandler, restoreOffsetsHandler } from "./backup/topic_recovery.ts";
+import { handlersBetweenBrokers } from "./between_brokers.ts";
 import { alterPartitionReassignmentsHandler } from "./cluster/alter_partition_reassignments.ts";
 import { alterReplicaLogDirsHandler } from "./cluster/alter_replica_log_dirs.ts";
-import { brokerHeartbeatHandler } from "./cluster/broker_heartbeat.ts";
 import { describeClusterHandler } from "./cluster/describe_cluster.ts";
 import { describeLogDirsHandler } from "./cluster/describe_log_dirs.ts";
 import { describeQuorumHandler } from "./cluster/describe_quorum.ts";
@@ -60,7 +57,6 @@ import { streamsGroupHeartbeatHandler } from "./groups/streams_group_heartbeat.t
 import { streamsGroupTopologyDescriptionUpdateHandler } from "./groups/streams_group_topology_description_update.ts";
 import { syncGroupHandler } from "./groups/sync_group.ts";
 import { getTelemetrySubscriptionsHandler, pushTelemetryHandler } from "./metrics/client_metrics.ts";
-import { describeLagHandler } from "./metrics/measurements.ts";
 import { OperationServer } from "./operation_server.ts";
 import { deleteRecordsHandler } from "./partitions/delete_records.ts";
 import { describeProducersHandler } from "./partitions/describe_producers.ts";
@@ -68,12 +64,10 @@ import { fetchHandler } from "./partitions/fetch.ts";
 import { listOffsetsHandler } from "./partitions/list_offsets.ts";
 import { offsetForLeaderEpochHandler } from "./partitions/offset_for_leader_epoch.ts";
 import { produceHandler } from "./partitions/produce.ts";
-import { forwardRegistryCallHandler } from "./schemas/registry_calls.ts";
 import {
   administrator,
   anyone,
   anyProducer,
-  brokersOnly,
   type GuardedHandler,
   guardFor,
   onCluster,
@@ -86,7 +80,6 @@ import { routing } from "./shared/routing.ts";
 import type { Broker } from "./shared/served_broker.ts";
 import { verified } from "./shared/verified.ts";
 import { shareMember } from "./shares/acknowledgements.ts";
-import { appendDeadLettersHandler, shareStateHandler, verifyShareTopicHandler } from "./shares/between_brokers.ts";
 import { shareAcknowledgeHandler } from "./shares/share_acknowledge.ts";
 import { shareFetchHandler } from "./shares/share_fetch.ts";
 import {
@@ -160,7 +153,6 @@ export function handlersOf(broker: Broker): GuardedHandler[] {
     guard(expireDelegationTokenHandler(broker), perItem),
     guard(describeDelegationTokenHandler(broker), perItem),
     routing(broker, guard(describeClusterHandler(broker), anyone)),
-    guard(brokerHeartbeatHandler(broker), brokersOnly),
     guard(forwardingLeaves(broker, consumerGroupHeartbeatHandler(broker)), onGroup("Read"), perItem),
     verified(broker, guard(consumerGroupDescribeHandler(broker), perItem)),
     guard(forwardingLeaves(broker, shareGroupHeartbeatHandler(broker)), onGroup("Read"), perItem),
@@ -190,15 +182,7 @@ export function handlersOf(broker: Broker): GuardedHandler[] {
       isListedFor: isKaasTool,
       handle: () => ({ errorCode: EARLIER_TOOL.errorCode, errorMessage: EARLIER_TOOL.message }),
     }, anyone),
-    guard(describeLagHandler(broker), brokersOnly),
-    guard(forwardRegistryCallHandler(broker), brokersOnly),
-    guard(shareStateHandler(broker), brokersOnly),
-    guard(verifyShareTopicHandler(broker), brokersOnly),
-    guard(appendDeadLettersHandler(broker), brokersOnly),
-    guard(snapshotStepHandler(broker), brokersOnly),
-    guard(incrementStepHandler(broker), brokersOnly),
-    guard(restoreOffsetsHandler(broker), brokersOnly),
-    guard(abortTransactionsHandler(broker), brokersOnly),
+    ...handlersBetweenBrokers(broker),
   ];
   return [...handlers, guard(apiVersionsHandler(handlers, featureLevels, broker), anyone)];
 }

@@ -53,6 +53,7 @@ export interface MonitoredNode {
 /** What the summary says of snapshots and restores; see `BackupServices`. */
 interface WatchedSnapshots {
   snapshotRemedy(folder: string): string | undefined;
+  unreplacedTopics(): string[];
 }
 
 interface WatchedLogins {
@@ -152,6 +153,7 @@ export class BrokerHealth implements HealthSource {
       lostSession: membership.lastLoss && { how: membership.lastLoss.how, agoMs: nowMs - membership.lastLoss.atMs },
       controllerProblems: this.#node!.controller.reportedProblems,
       lostFiles: lostFiles.size + topics.lostConfigCount,
+      unreplacedTopics: this.#snapshots?.unreplacedTopics(),
       vanishedTopics: topics.vanishedNames(),
       damaged: [...partitions.all()].filter((one) => one.damagedRangeCount > 0 && !one.awaitsRepair)
         .map((one) => ({ partition: `${one.topic}/${one.index}`, ...one.damage })),

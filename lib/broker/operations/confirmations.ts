@@ -24,7 +24,7 @@ import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
 import { clusterPath } from "../../volume/layout.ts";
 import type { Platform } from "../../volume/platform.ts";
 import type { ChangeFence } from "../../volume/state/change_lock.ts";
-import type { Cluster } from "../partitions/leadership/cluster_view.ts";
+import { type Cluster, hasSession } from "../partitions/leadership/cluster_view.ts";
 import { type Outcome, outcomeOfFailure } from "./jobs.ts";
 
 const KEPT_MS = 864e5;
@@ -138,10 +138,8 @@ export class Confirmations {
     }
   }
 
-  #isRunning(path: string, { nodeId, brokerEpoch }: Claim): boolean {
-    if (nodeId === this.options.nodeId) return this.#running.has(path);
-    return this.options.cluster.registered()
-      .some(({ alive, record }) => alive && record.nodeId === nodeId && record.epoch <= brokerEpoch);
+  #isRunning(path: string, claim: Claim): boolean {
+    return claim.nodeId === this.options.nodeId ? this.#running.has(path) : hasSession(this.options.cluster, claim);
   }
 }
 

@@ -5,6 +5,7 @@ import { type Metric, metricsBy } from "../../base/observability/metric.ts";
 import { NamedTimings } from "../../base/observability/timings.ts";
 import type { Vacancy } from "../../cluster/membership/assignment.ts";
 import { nodeIdOf } from "../../cluster/membership/broker_record.ts";
+import type { Output } from "../../operations/table.ts";
 import type { Handover } from "../../storage/takeover/takeover_input.ts";
 import type { ReadablePartition } from "./readable_partition.ts";
 
@@ -21,15 +22,7 @@ export interface Arrival {
 }
 
 /** A finished move; see `describe_status.ts`. */
-export interface FinishedMove {
-  readonly topic: string;
-  readonly partition: number;
-  readonly leaderEpoch: number;
-  readonly fromNodeId: number;
-  readonly cause: string;
-  readonly atMs: number;
-  readonly unavailableMs: number;
-}
+export type FinishedMove = Output<"DescribeStatus">["moves"][number];
 
 /** The moves to one broker. */
 export class PartitionMoves {

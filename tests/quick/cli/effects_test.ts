@@ -4,6 +4,8 @@ import assert from "node:assert/strict";
 import { readdirSync, rmSync } from "node:fs";
 import { planCopy } from "../../../lib/admin/operations/changes/recovery.ts";
 import { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
+import { DiskError } from "../../../lib/volume/disk/disk.ts";
+import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { Sites, textOf } from "../../support/backup/sites.ts";
 import { archived, write } from "../../support/backup/support.ts";
 import { WireBroker } from "../../support/brokers/wire_broker.ts";
@@ -212,19 +214,21 @@ Deno.test("Deleted topics of one name have sizes to choose by", async () => {
   assert.match((await tryAdmin("topics undelete t", wire)).err, /AT LEAST\n.* [\d.]+ KiB\n.* 0 B\n/);
 });
 
-Deno.test("Health names a topic that a restore has deleted and not replaced, until it is back", async () => {
-  await using sites = new Sites();
-  const data = sites.folder();
-  await using wire = await WireBroker.start({ "log.dir": data });
+Deno.test("Health names a topic whose replacement cannot be ended, until it has", async () => {
+  let isFailing = true;
+  const remove = (path: string, ...rest) =>
+    isFailing && path.includes(".sealed-")
+      ? Promise.reject(new DiskError("io", "remove", path))
+      : realDisk.remove(path, ...rest);
+  await using wire = await WireBroker.start({}, { disk: { ...realDisk, remove } });
   await wire.createTopic("t");
   await admin("snapshots create s", wire);
-  await admin("topics restore t --snapshot s --execute", wire);
-  // What a crash before the last rename leaves.
-  await wire.restart(() => Deno.remove(`${data}/t`, { recursive: true }));
-  const isNamed = async () => /a restore has deleted t, and not replaced it/.test((await tryAdmin("health", wire)).out);
+  assert.match((await tryAdmin("topics restore t --snapshot s --execute", wire)).err, /will finish replacing t/);
+  const isNamed = async () =>
+    /degraded.*t is being replaced, which cannot be/s.test((await tryAdmin("health", wire)).out);
   await until(isNamed, "the problem");
-  await admin("topics undelete t", wire);
-  assert.equal(await isNamed(), false);
+  isFailing = false;
+  await until(async () => !await isNamed(), "its end");
 });
 
 Deno.test("Health names a repository that the cluster has left, until that is deleted", async () => {

@@ -325,8 +325,11 @@ Deno.test("If an answer is lost, each change says what the cluster says, or that
       losing.loseNextChange();
       const outcome = await carryOut(plan, losing.client, () => {}).catch((error) => ({ lines: [error.message] }));
       const { lines, warnings = [], failures = [], isInDoubt } = outcome;
-      // Two steps send nothing.
-      assert.equal(losing.lostKey() !== null, !/partitions already|ambiguous/.test(says.source));
+      // These steps send nothing.
+      assert.equal(
+        losing.lostKey() !== null,
+        !/partitions already|ambiguous|no snapshot|no such topic/.test(says.source),
+      );
       // One of kaas's own operations gets its first outcome.
       if (losing.lostKey() === operationRequest.apiKey) assert.equal(isInDoubt, undefined);
       if (isInDoubt) assert.match(failures[0], /may have been made/);

@@ -70,7 +70,7 @@ export const ROWS = {
   deleteGroup: { input: (group) => ({ group }), meets: ["committed"], leaves: () => ({ offsets: undefined }) },
   undeleteTopic: {
     input: async (t, site) => ({ ...await deletedTopic(site, t), newName: t, replaces: true }),
-    meets: [...OF_TOPICS, "written"],
+    meets: [...OF_TOPICS, "produced"],
     leaves: () => ({ records: PREPARED, offsets: [] }),
   },
   purgeTopic: { input: (t, site) => deletedTopic(site, t), meets: [] },
@@ -83,7 +83,7 @@ export const ROWS = {
   },
   restoreTopic: {
     input: (t) => ({ snapshot: t, topic: t }),
-    meets: [...OF_TOPICS, "written", "retaken"],
+    meets: [...OF_TOPICS, "produced", "retaken"],
     leaves: () => ({ records: PREPARED }),
   },
   restoreBackedUpTopic: {

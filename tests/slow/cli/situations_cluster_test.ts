@@ -29,9 +29,9 @@ const OFFLINE = {
   alterSetting: UNREADABLE,
   produce: UNREADABLE,
   resetOffsets: UNREADABLE,
-  undeleteTopic: UNREADABLE,
+  undeleteTopic: /\w+\/0 has gone offline meanwhile/,
   cloneTopic: RUNS,
-  restoreTopic: /\w+\/0 is not being served/,
+  restoreTopic: /\w+\/0 has gone offline meanwhile/,
 };
 
 Deno.test("A confirmation outlasts a move, and changes nothing that needs an offline partition", async (t) => {

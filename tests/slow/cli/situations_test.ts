@@ -31,6 +31,8 @@ import {
 } from "./situation_rows.ts";
 import { meanwhile, meanwhileSync, openTransaction } from "./somebody_else.ts";
 
+const WRITING = /a producer is writing/;
+
 /** What somebody else does meanwhile to the topic, group, snapshot or user of a name, and what the refusal must say. */
 const SITUATIONS = {
   recreated: (t) => [[["deleteTopic", { topic: t }], creation(t), ...Array(4).fill(write(t))], /has been replaced/],
@@ -39,10 +41,11 @@ const SITUATIONS = {
     /has been replaced/,
   ],
   restored: (t) => [[["restoreTopic", { snapshot: t, topic: t }]], /has been replaced/],
-  deleted: (t) => [[["deleteTopic", { topic: t }]], /no longer exists|no topic|does not exist/],
+  deleted: (t) => [[["deleteTopic", { topic: t }]], /no longer exists|no (such )?topic|does not exist/],
   created: (t) => [[creation(`${t}-new`)], /exists/],
   grown: (t) => [[["addPartitions", { topic: t, partitions: 3 }]], /partitions of \w+ was 2, and is 3 now/],
   written: (t) => [Array(8).fill(write(t)), /estimate of what goes has grown from \d+ to \d+/],
+  produced: (t) => [[write(t)], WRITING],
   set: (t) => [[["alterSetting", retention(t, "-1")]], /retention.ms of topic \w+ was 604800000, and is -1 now/],
   committed: (t) => [[["resetOffsets", shift(t, -1)]], /offset of group \w+ in \w+\/0 was 2, and is 1 now/],
   retaken: (t) => [
@@ -82,15 +85,15 @@ const MIXED_SITUATIONS = {
     deleteRecords: RUNS,
     eraseRecords: RUNS,
     resetOffsets: RUNS,
-    undeleteTopic: GROWN,
+    undeleteTopic: WRITING,
     createSnapshot: RUNS,
-    restoreTopic: GROWN,
+    restoreTopic: WRITING,
   }],
   "a transaction aborted": [(t) => [["openTransaction", t], ["abortTransaction", { transactionalId: t }]], {
     deleteRecords: RUNS,
     // Its record and its marker count in this estimate.
     alterSetting: GROWN,
-    restoreTopic: RUNS,
+    restoreTopic: WRITING,
     abortTransaction: /nothing to abort/,
   }],
 };

@@ -41,6 +41,8 @@ export interface Estimate {
   readonly lines: readonly string[];
   /** How many records or copies go. */
   readonly count: number;
+  /** Whether the brokers refuse the change after any further record, so that the count cannot grow at all. */
+  readonly isCeiling?: boolean;
 }
 
 export interface Plan<Params = never> {
@@ -89,6 +91,7 @@ export interface Preview<Params> {
 /** An estimate may grow to this multiple of what was shown. */
 const MAX_GROWTH = 1.5;
 const ESTIMATED = "These figures are estimates. If they grow by more than half before you confirm, nothing is changed.";
+const CEILING = "If a producer writes to the topic from now on, nothing is changed.";
 
 /** Returns what several parts of one change destroy together. */
 export function jointLoss(parts: readonly (Loss | null)[]): Loss | null {
@@ -103,17 +106,22 @@ export function jointLoss(parts: readonly (Loss | null)[]): Loss | null {
 function jointEstimate(parts: readonly (Estimate | undefined)[]): Estimate | undefined {
   const all = parts.filter((one) => one !== undefined);
   if (all.length === 0) return undefined;
-  return { lines: all.flatMap(({ lines }) => lines), count: all.reduce((sum, { count }) => sum + count, 0) };
+  return {
+    lines: all.flatMap(({ lines }) => lines),
+    count: all.reduce((sum, { count }) => sum + count, 0),
+    isCeiling: all.every(({ isCeiling }) => isCeiling),
+  };
 }
 
 export async function previewOf<Params>(plan: Plan<Params>, params: Params): Promise<Preview<Params>> {
   const { subject, scope = [], loss, effects = [], pinned = params } = plan;
   const estimate = jointEstimate([loss?.estimate, plan.estimate]);
+  const rule = estimate === undefined ? [] : [estimate.isCeiling ? CEILING : ESTIMATED];
   const certain = exactJson([scope, loss?.question ?? null, loss?.effects ?? [], effects]);
   const digest = new Uint8Array(await crypto.subtle.digest("SHA-256", new TextEncoder().encode(certain))).toHex();
   return {
     subject,
-    effects: [...scope, ...estimate?.lines ?? [], ...loss?.effects ?? [], ...effects, ...estimate ? [ESTIMATED] : []],
+    effects: [...scope, ...estimate?.lines ?? [], ...loss?.effects ?? [], ...effects, ...rule],
     params: pinned,
     state: { basis: await plan.basis(), digest, estimate: estimate?.count ?? null },
   };

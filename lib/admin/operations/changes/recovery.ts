@@ -85,7 +85,7 @@ export async function planUndeletion(client: ClusterClient, params: Undeletion):
       !isTaken ? null : {
         question: `Replace ${newName}?`,
         effects: [`The present ${newName} is deleted.`],
-        estimate: { lines: dropped, count: drop?.count ?? 0 },
+        estimate: { lines: dropped, count: drop?.count ?? 0, isCeiling: true },
       },
       endangered.length === 0 ? null : {
         question: `Undelete ${topic} with settings that may delete its records?`,
@@ -210,11 +210,8 @@ export async function planCopy(
     pinned: replaced ? { ...params, counted: { topicId: replaced.topicId, endOffsets } } : params,
     loss: !drop || isDryRun ? null : {
       question: `Replace ${topic}?`,
-      effects: [
-        `The present ${topic} is deleted, and its groups go back to the restored offsets.`,
-        "The restore is refused if a producer writes to the topic from now on.",
-      ],
-      estimate: { lines: [drop.line()], count: drop.count },
+      effects: [`The present ${topic} is deleted, and its groups go back to the restored offsets.`],
+      estimate: { lines: [drop.line()], count: drop.count, isCeiling: true },
     },
     effects: [
       ..."backup" in from && from.backup ? [`What was written after base backup ${from.backup} is left out.`] : [],

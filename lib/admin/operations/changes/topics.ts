@@ -165,7 +165,7 @@ export async function planTopicDeletion(client: ClusterClient, params: TopicDele
       ],
     },
     basis() {
-      if (doomed.size === 0 && absent.length > 0) throw new CommandFailure(`there is no topic ${absent[0].name}`);
+      if (doomed.size === 0 && absent.length > 0) throw new CommandFailure(failuresOf(absent, "Delete").join("; "));
       return topicFacts(found);
     },
     async run() {

@@ -22,7 +22,7 @@ import type { Replacement } from "../../../cluster/topics/replacement_files.ts";
 import { stateOf, type Topic, type Topics } from "../../../cluster/topics/topic_registry.ts";
 import type { FolderTopicStore } from "../../../cluster/topics/topic_store.ts";
 import type { Platform } from "../../../volume/platform.ts";
-import type { Cluster } from "../../partitions/leadership/cluster_view.ts";
+import { type Cluster, hasSession } from "../../partitions/leadership/cluster_view.ts";
 import { ActiveGroupsError, writingProducerText } from "./active_groups.ts";
 import type { CoordinatorCalls } from "./coordinator_calls.ts";
 import { refusalOfFailure } from "./failures.ts";
@@ -159,6 +159,11 @@ export class TopicReplacements implements Component {
     return this.#settling.run("");
   }
 
+  /** Returns the topics that take no records, or are missing, because this broker fails to end their replacement. */
+  unreplacedTopics(): string[] {
+    return this.#loggedProblem === "" ? [] : [...this.#watched];
+  }
+
   /** An idle cluster causes no file operation here: only the end of a session can leave a replacement behind. */
   async #tick(): Promise<void> {
     const { nodeId, cluster, logger } = this.options;
@@ -192,10 +197,7 @@ export class TopicReplacements implements Component {
   #mustSettle({ topicId, nodeId, brokerEpoch }: Replacement): boolean {
     const { cluster } = this.options;
     if (nodeId === this.options.nodeId) return !this.#running.has(topicId);
-    return cluster.controllerId === this.options.nodeId &&
-      !cluster.registered().some(({ alive, record }) =>
-        alive && record.nodeId === nodeId && record.epoch <= brokerEpoch
-      );
+    return cluster.controllerId === this.options.nodeId && !hasSession(cluster, { nodeId, brokerEpoch });
   }
 
   /**

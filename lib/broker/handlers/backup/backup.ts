@@ -1,17 +1,10 @@
-/** The operations on backups, which the controller serves, and IncrementStep. */
+/** The operations on backups, which the controller serves. */
 
 import { CommandFailure } from "../../../base/command_errors.ts";
 import { ErrorCode, KafkaError } from "../../../base/errors.ts";
 import { errorText } from "../../../base/observability/logger.ts";
 import { NO_BACKUPS } from "../../../config/backup_settings.ts";
-import {
-  EMPTY_INCREMENT_REPLY,
-  incrementStepRequest,
-  incrementStepResponse,
-} from "../../../protocol/messages/snapshots.ts";
-import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import type { Backups } from "../../backup/backups.ts";
-import type { CheckingHandler } from "../shared/guard.ts";
 import { activeGroupsFor, withoutHiddenTopics } from "../shared/hidden_names.ts";
 import type { Handlers } from "../shared/own_apis.ts";
 import type { Broker } from "../shared/served_broker.ts";
@@ -80,21 +73,5 @@ export function backupHandlers(
       if (!validateOnly) access.changed("topic restored", { topic, from, url: report.url, backup: report.id });
       return { ...report, ...activeGroupsFor(access, report) };
     },
-  };
-}
-
-export function incrementStepHandler(
-  broker: Broker,
-): CheckingHandler<ValueOf<typeof incrementStepRequest>, InputOf<typeof incrementStepResponse>> {
-  const refusal = {
-    ...EMPTY_INCREMENT_REPLY,
-    errorCode: ErrorCode.INVALID_CONFIG,
-    errorMessage: "it has no backup.url",
-  };
-  return {
-    request: incrementStepRequest,
-    response: incrementStepResponse,
-    betweenBrokers: true,
-    handle: (request) => broker.backups()?.participant.step(request) ?? refusal,
   };
 }

@@ -1,12 +1,9 @@
-/** The operations on snapshots, and SnapshotStep. */
+/** The operations on snapshots. */
 
 import { holesIn, isListed, type Snapshot } from "../../../backup/snapshots/snapshot_store.ts";
 import { CoalescedTask } from "../../../base/async/coalesced_task.ts";
 import { ErrorCode, KafkaError } from "../../../base/errors.ts";
-import { snapshotStepRequest, snapshotStepResponse } from "../../../protocol/messages/snapshots.ts";
-import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import { Access } from "../../../security/authorization/authorizer.ts";
-import type { CheckingHandler } from "../shared/guard.ts";
 import type { Handlers } from "../shared/own_apis.ts";
 import type { Broker } from "../shared/served_broker.ts";
 
@@ -38,17 +35,6 @@ export function snapshotHandlers(
       access.changed("snapshot deleted", { snapshot: id });
       return { id };
     },
-  };
-}
-
-export function snapshotStepHandler(
-  broker: Broker,
-): CheckingHandler<ValueOf<typeof snapshotStepRequest>, InputOf<typeof snapshotStepResponse>> {
-  return {
-    request: snapshotStepRequest,
-    response: snapshotStepResponse,
-    betweenBrokers: true,
-    handle: (request) => broker.snapshots.participant.step(request),
   };
 }
 

@@ -4,16 +4,6 @@ import { CoalescedTask } from "../../../base/async/coalesced_task.ts";
 import { ErrorCode, KafkaError } from "../../../base/errors.ts";
 import { topicNameProblem } from "../../../cluster/topics/topic_name.ts";
 import { definitionOf } from "../../../cluster/topics/topic_registry.ts";
-import {
-  abortTransactionsRequest,
-  abortTransactionsResponse,
-  restoreOffsetsRequest,
-  restoreOffsetsResponse,
-} from "../../../protocol/messages/snapshots.ts";
-import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
-import { commitRestored } from "../../backup/snapshots/coordinator_calls.ts";
-import { refusalOfFailure } from "../../backup/snapshots/failures.ts";
-import type { CheckingHandler } from "../shared/guard.ts";
 import { activeGroupsFor } from "../shared/hidden_names.ts";
 import type { Handlers } from "../shared/own_apis.ts";
 import type { Broker } from "../shared/served_broker.ts";
@@ -79,28 +69,5 @@ export function recoveryHandlers({ recovery, copies }: Broker): Handlers<Names> 
       await recovery.import(topics, (topic) => access.changed("topic imported", { topic }));
       return null;
     },
-  };
-}
-
-export function abortTransactionsHandler(
-  { transactions }: Broker,
-): CheckingHandler<ValueOf<typeof abortTransactionsRequest>, InputOf<typeof abortTransactionsResponse>> {
-  return {
-    request: abortTransactionsRequest,
-    response: abortTransactionsResponse,
-    betweenBrokers: true,
-    handle: async (request) => ({ errorCode: await transactions.ofShard(request.shard).abortIn(request) }),
-  };
-}
-
-export function restoreOffsetsHandler(
-  broker: Broker,
-): CheckingHandler<ValueOf<typeof restoreOffsetsRequest>, InputOf<typeof restoreOffsetsResponse>> {
-  return {
-    request: restoreOffsetsRequest,
-    response: restoreOffsetsResponse,
-    betweenBrokers: true,
-    handle: (request) =>
-      commitRestored(broker, request).catch((error) => ({ ...refusalOfFailure(error), activeGroups: [] })),
   };
 }

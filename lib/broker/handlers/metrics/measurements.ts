@@ -5,11 +5,8 @@ import { metricsResponse } from "../../../base/observability/exposition.ts";
 import { version } from "../../../base/version.ts";
 import { reachedAtMs } from "../../../coordinator/groups/offsets.ts";
 import type { Order, Output } from "../../../operations/table.ts";
-import { describeLagRequest, describeLagResponse } from "../../../protocol/messages/describe_lag.ts";
-import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import { Access } from "../../../security/authorization/authorizer.ts";
 import { UNKNOWN_LAG } from "../../metrics/log_probe.ts";
-import type { CheckingHandler } from "../shared/guard.ts";
 import type { Handlers } from "../shared/own_apis.ts";
 import type { Broker } from "../shared/served_broker.ts";
 
@@ -104,17 +101,4 @@ async function usageOf(
       bytesOutPerSecond: led ? Math.ceil(rates?.bytesOutPerSecond ?? 0) : -1,
     };
   });
-}
-
-/** A coordinator asks this of the leaders. */
-export function describeLagHandler(
-  broker: Broker,
-): CheckingHandler<ValueOf<typeof describeLagRequest>, InputOf<typeof describeLagResponse>> {
-  return {
-    request: describeLagRequest,
-    response: describeLagResponse,
-    betweenBrokers: true,
-    denied: () => ({ results: [] }),
-    handle: async ({ positions }) => ({ results: await broker.measurements.probe.lagsOf(positions) }),
-  };
 }

@@ -3,7 +3,7 @@
 import { Buffer } from "node:buffer";
 import { ErrorCode } from "../../../base/errors.ts";
 import { BROKER_PRINCIPAL, userPrincipal } from "../../../base/principal.ts";
-import { deferReply, type Handler } from "../../../network/server/handler.ts";
+import { deferReply, type Reply } from "../../../network/server/handler.ts";
 import { forwardRegistryCallRequest, forwardRegistryCallResponse } from "../../../protocol/messages/schema_registry.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import { MAX_REQUEST_BYTES, RegistryCode, RegistryError, type RegistryReply } from "../../../registry/api.ts";
@@ -17,22 +17,16 @@ export function callRegistry(broker: Broker): Handlers["CallRegistry"] {
       : await (await broker.schemas.service()).call(call, context);
 }
 
-export function forwardRegistryCallHandler(
-  broker: Pick<Broker, "schemas">,
-): Handler<ValueOf<typeof forwardRegistryCallRequest>, InputOf<typeof forwardRegistryCallResponse>> {
-  return {
-    request: forwardRegistryCallRequest,
-    response: forwardRegistryCallResponse,
-    betweenBrokers: true,
-    handle({ user, isBroker, clientHost, method, path, body }) {
-      const call = { method, path, body: Buffer.from(body).toString() };
-      const caller = { principal: isBroker ? BROKER_PRINCIPAL : userPrincipal(user), clientHost };
-      return deferReply(
-        broker.schemas.service().then((service) => service.answerForwarded(call, caller))
-          .then((reply) => ({ ...responseOf(reply), ...reply?.lasts })),
-      );
-    },
-  };
+export function answerForwarded(
+  broker: Broker,
+  { user, isBroker, clientHost, method, path, body }: ValueOf<typeof forwardRegistryCallRequest>,
+): Reply<InputOf<typeof forwardRegistryCallResponse>> {
+  const call = { method, path, body: Buffer.from(body).toString() };
+  const caller = { principal: isBroker ? BROKER_PRINCIPAL : userPrincipal(user), clientHost };
+  return deferReply(
+    broker.schemas.service().then((service) => service.answerForwarded(call, caller))
+      .then((reply) => ({ ...responseOf(reply), ...reply?.lasts })),
+  );
 }
 
 function responseOf(reply: RegistryReply | null): InputOf<typeof forwardRegistryCallResponse> {

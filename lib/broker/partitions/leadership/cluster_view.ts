@@ -58,6 +58,16 @@ export interface Cluster {
   registered(): Observation<BrokerRecord>[];
 }
 
+/** Returns whether a broker's session still lasts. This broker may not have heard of that session yet. */
+export function hasSession(
+  cluster: Pick<Cluster, "registered">,
+  { nodeId, brokerEpoch }: { readonly nodeId: number; readonly brokerEpoch: number },
+): boolean {
+  return cluster.registered().some(({ alive, record }) =>
+    alive && record.nodeId === nodeId && record.epoch <= brokerEpoch
+  );
+}
+
 /** Implements {@link Cluster} from the leases and the assignment on the volume. */
 export class ClusterView implements Cluster {
   #alive: readonly BrokerRecord[] = [];

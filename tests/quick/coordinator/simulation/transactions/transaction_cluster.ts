@@ -7,7 +7,6 @@
 import { type Clock, sleep } from "../../../../../lib/base/clock.ts";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import type { TopicPartition } from "../../../../../lib/base/topic_partition.ts";
-import { abortTransactionsHandler } from "../../../../../lib/broker/handlers/backup/topic_recovery.ts";
 import { createDefaultTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import type { Cluster } from "../../../../../lib/broker/partitions/leadership/cluster_view.ts";
 import {
@@ -428,7 +427,7 @@ export class TransactionCluster implements Servers {
         if (broker === null) return null;
         // Clones are made when the clock stands still, so a lost reply would never be asked for again.
         if (args[0] === abortTransactionsRequest) {
-          return await abortTransactionsHandler(broker.broker).handle(args[3] as never, null!, null!);
+          return { errorCode: await broker.broker.transactions.ofShard(args[3].shard).abortIn(args[3]) };
         }
         if (args[0] === writeTxnMarkersRequest && this.random.chance(DELAY)) {
           for (let copies = this.random.between(1, 2); copies > 0; copies--) {
