@@ -328,8 +328,9 @@ Deno.test("If an answer is lost, each change says what the cluster says, or that
       // These steps send nothing.
       assert.equal(
         losing.lostKey() !== null,
-        !/partitions already|ambiguous|no snapshot|no such topic/.test(says.source),
+        !/partitions already|ambiguous|no snapshot/.test(says.source),
       );
+      if (says.source === "no snapshot") return assert.match(failures.join(), says);
       // One of kaas's own operations gets its first outcome.
       if (losing.lostKey() === operationRequest.apiKey) assert.equal(isInDoubt, undefined);
       if (isInDoubt) assert.match(failures[0], /may have been made/);
