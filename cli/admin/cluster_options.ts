@@ -70,6 +70,7 @@ export async function withCluster<T>(
   const local = await localConnectionOf(context, options);
   await context.giveUp("env", "write", "sys");
   const client = new ClusterClient({ ...connection, ...local });
+  client.waitsForStorage = false;
   try {
     return await run(client, settings);
   } catch (error) {

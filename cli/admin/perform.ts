@@ -25,7 +25,6 @@ export async function outcomeOf<Params>(
   planner: Planner<Params>,
   params: Params,
 ): Promise<Outcome> {
-  if (client) client.waitsForStorage = false;
   let plan = await planner(params);
   const preview = plan.loss !== null && !options.yes ? await previewOf(plan, params) : null;
   if (preview !== null) {

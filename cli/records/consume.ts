@@ -73,6 +73,7 @@ export async function consume(context: CommandContext, names: readonly string[],
     throw new UsageError(["--timeout: limits each response of a broker; to limit the time for records, give --wait"]);
   }
   await withCluster(context, options, async (client) => {
+    client.waitsForStorage = true;
     const isOver = deadlineOf(options);
     // All records of a topic that appears later are new.
     if (options.wait !== undefined && await awaitTopics(client, names, isOver) && from === "end") from = "start";

@@ -65,6 +65,7 @@ export async function produce(
   const isTyped = inputs.some(({ isTerminal }) => isTerminal);
   const skipped = new Map<string, number>();
   const count = await withCluster(context, options, async (client) => {
+    client.waitsForStorage = true;
     const leaders = client.leaders();
     const loader = await RecordLoader.open(client, leaders, topic, options);
     const reading = { topic, layout, loader, text: textRulesOf(options) };

@@ -11,10 +11,16 @@ import { backupKey, type Repository } from "./repository/repository.ts";
 
 /**
  * Returns the last time before a point at which the backups have another topic with the name of the point's topic; null if
- * there is none. Reads only the incremental backups of the point, and of a base backup that has such a topic.
+ * there is none.
+ * @param searchesAll whether to read all incremental backups, which finds a topic that lived between two base backups.
+ * Otherwise, only those of the point are read, and of a base backup that has such a topic
  * @throws {StoreError}
  */
-export async function earlierTopicMs(repository: Repository, point: RecoveryPoint): Promise<number | null> {
+export async function earlierTopicMs(
+  repository: Repository,
+  point: RecoveryPoint,
+  searchesAll: boolean,
+): Promise<number | null> {
   const { backup: newest, lineage, topics: [topic] } = point;
   const isEarlier = (one: LivingTopic) => one.name === topic.name && lifeOf(one) !== lifeOf(topic);
   let last = point.increment;
@@ -22,7 +28,7 @@ export async function earlierTopicMs(repository: Repository, point: RecoveryPoin
     const backup = await repository.backup(backupKey(id)).catch(ignoreLost);
     const topics = backup && await readTopics(repository, backup).catch(ignoreLost);
     if (!topics) continue;
-    if (id === newest.id || topics.some(isEarlier)) {
+    if (searchesAll || id === newest.id || topics.some(isEarlier)) {
       const query = { last, readBytes: 0, hasTopic: isEarlier };
       const found = await findPoint(new Chain(repository, backup, lineage), query).catch(ignoreLost);
       if (found?.topics.some(isEarlier)) return found.takenMs;

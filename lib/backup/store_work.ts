@@ -194,8 +194,8 @@ export class StoreWork {
   }
 
   /** See {@link earlierTopicMs}. */
-  async earlierTopicMs(point: RecoveryPoint): Promise<number | null> {
-    return await earlierTopicMs(await this.#open(point.backup.url), point);
+  async earlierTopicMs(point: RecoveryPoint, searchesAll: boolean): Promise<number | null> {
+    return await earlierTopicMs(await this.#open(point.backup.url), point, searchesAll);
   }
 
   /** Durably writes an empty object. */

@@ -317,6 +317,8 @@ export const recovery = {
       ...rewind,
       /** A repository, or a URL above it; null for the cluster's own. */
       url: text.nullable(),
+      /** Whether the search for `earlierTopicMs` reads all incremental backups, which can take long. */
+      searchesAll: flag,
       /** An ID, or null for the latest backup that has the topic. */
       backup: text.nullable(),
     },

@@ -67,7 +67,7 @@ export class TopicRestore {
     const { newName: name, configs } = params;
     const planned = recovery.retentionOf({ topic, configs });
     const replaced = await recovery.inspect(params);
-    const earlierTopicMs = await stores.earlierTopicMs(point);
+    const earlierTopicMs = await stores.earlierTopicMs(point, params.searchesAll);
     const report = (retention: RetentionReport, more: Partial<TopicRestoreReport> = {}): TopicRestoreReport => ({
       url,
       id: backup.id,

@@ -2,7 +2,7 @@
  * The files of a topic that is taking the place of another; `topic_replacement.ts` has the steps.
  *
  *     DATA/.replacement@kaas-<new id>    the record. While it exists, no other topic can get the name.
- *     DATA/<topic>/.sealed-<new id>      the former topic takes no records. Counts only while the record exists.
+ *     DATA/<topic>/.sealed-<new id>      in both topics: they take no records. Counts only while the record exists.
  *     DATA/.deleted/.new-<new id>/       the new topic, until it is published or the replacement is taken back
  *
  * Both markers are in folders that are listed anyway, so they cost other changes nothing. Their names are never used
@@ -65,10 +65,12 @@ export class ReplacementFiles {
     return (await this.#named(entries, SEAL_PREFIX)).length > 0;
   }
 
-  /** Writes the record beside the new topic's files, without the lock: it may have millions of offsets. */
+  /** Seals the new topic, and writes the record beside its files, without the lock: it may have millions of offsets. */
   async prepare(one: Replacement): Promise<void> {
     const { disk, dataFolder } = this;
-    await this.#recordIn(stagingFolder(dataFolder, one.topicId), one.topicId).write(unfenced(disk), one);
+    const staged = stagingFolder(dataFolder, one.topicId);
+    const seal = { path: `${staged}/${SEAL_PREFIX}${one.topicId}`, bytes: new Uint8Array(0) };
+    await unfenced(disk).replace([seal, ...this.#recordIn(staged, one.topicId).replacements(one)]);
     await disk.syncFolder(`${dataFolder}/${DELETED_FOLDER}`);
   }
 

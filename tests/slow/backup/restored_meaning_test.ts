@@ -101,6 +101,30 @@ Deno.test("The console names an earlier topic of the same name in its preview, a
   assert.equal((await wire.listOffset("old", -1)).offset, 3);
 });
 
+Deno.test("An earlier topic that lived between two base backups is found, and its preview says what may be missing", async () => {
+  using store = temporaryFolder();
+  await using wire = await WireBroker.start({ "backup.url": store.url, "backup.interval.ms": 100 });
+  await admin("backup run", wire);
+  await wire.createTopic("sales");
+  await wire.append("sales", { records: [{ value: "a" }, { value: "b" }] });
+  await archived(wire);
+  await wire.deleteTopic("sales");
+  await wire.createTopic("sales", {}, 3);
+  await admin("backup run", wire);
+  const { effects, result } = await withClient(wire, async (client) => {
+    const { input, plan } = dialogs.restoreBackedUpTopic;
+    const planned = await plan(
+      input.parse({ backup: null, topic: "sales", newName: "sales", isEarlier: true }),
+      client,
+    );
+    return { ...planned, ...await planned.run(() => {}) };
+  });
+  assert.match(effects.join(), /may lack what a topic got in its last second.*1 partition in the backup, and loses/);
+  assert.deepEqual(result.dropped, { count: 0, isExact: true, offlinePartitions: [] });
+  await wire.opened("sales");
+  assert.equal((await wire.listOffset("sales", -1)).offset, 2);
+});
+
 Deno.test("Giving up what the volume has lost first names it, and says that the backup may have it", async () => {
   using store = temporaryFolder();
   await using wire = await WireBroker.start({ "backup.url": store.url });

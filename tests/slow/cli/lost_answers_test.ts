@@ -81,6 +81,17 @@ Deno.test("After a lost answer, a command leaves a later topic or group of the s
     });
   }
 
+  await t.step("erase, which then does not advise the same offsets again", async () => {
+    await filled(site, "erased", 2);
+    const isErasure = (_, text) => text.includes('"offsets":[1]') && text.includes('"validateOnly":false');
+    const [, { err }] = await Promise.all([
+      relay.lose(isErasure, recreate("erased")),
+      kaas("erase erased:0 --offset 1 --yes"),
+    ]);
+    assert.doesNotMatch(err, /repeat it$/m);
+    assert.equal(await recordCount(site, "erased"), 5);
+  });
+
   await t.step("groups delete", async () => {
     const commit = () => site.admin("groups reset-offsets g --topic purged --to-offset 1 --execute");
     await commit();

@@ -27,10 +27,10 @@ type Trial = Output<"TryUndelete">;
 
 /** What a replacement drops, as counted for a preview. */
 export interface Drop {
-  readonly count: number;
   /** What was counted. The broker refuses the change if there is more, so the count is also the outcome's. */
   readonly endOffsets: Ends;
   /** @param kept what was really kept. A backup may have moved on since the trial. */
+  amount(kept?: Trial["kept"]): Dropped & { readonly offlinePartitions: readonly string[] };
   line(kept?: Trial["kept"]): string;
 }
 
@@ -50,15 +50,12 @@ export async function dropOf(client: ClusterClient, topic: string, { replaced, k
   const spans = replaced.extents.flatMap((one, partition) => one ? { topic, partition, ...one } : []);
   const offline = replaced.extents.flatMap((one, partition) => one ? [] : `${topic}/${partition}`);
   const dropped = await countDropped(client, spans, kept);
+  const amount = (actual = kept): Dropped =>
+    JSON.stringify(actual) === JSON.stringify(kept) ? dropped : atMostDropped(spans, actual);
   return {
-    count: dropped.count,
     endOffsets: replaced.extents.map((one) => one?.end ?? null),
-    line: (actual = kept) =>
-      droppedLine(
-        topic,
-        JSON.stringify(actual) === JSON.stringify(kept) ? dropped : atMostDropped(spans, actual),
-        offline,
-      ),
+    amount: (actual) => ({ ...amount(actual), offlinePartitions: offline }),
+    line: (actual) => droppedLine(topic, amount(actual), offline),
   };
 }
 

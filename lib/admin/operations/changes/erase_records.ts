@@ -11,7 +11,7 @@ import { partitionKey } from "../../../partition_state.ts";
 import { canErase, erase, type Erased, type EraseOrder, joined, tryErasure } from "../erase_requests.ts";
 import { existingTopics } from "../partitions.ts";
 import { brokerStatus } from "../status.ts";
-import { topicFacts } from "./basis.ts";
+import { differences, readTopicFacts, topicFacts } from "./basis.ts";
 import { cutFileLines, offsetRanges, receiptLines, recordCount } from "./erasure_receipt.ts";
 import { type Loss, type Plan, shortList } from "./plan.ts";
 import { findCopies } from "./remaining_copies.ts";
@@ -88,7 +88,7 @@ export async function planErasure(
           .filter(({ offsets, cutFiles }) => offsets.length + cutFiles.length > 0),
         ...await findCopies(client, topics, { areBytesGone: failures.length === 0 }),
       };
-      const unfinished = failures.length === 0 ? [] : ["the erasure is not finished: repeat it"];
+      const unfinished = failures.length === 0 ? [] : [await adviceFor(client, found)];
       return {
         result: receipt,
         lines: receiptLines(receipt),
@@ -132,6 +132,16 @@ async function ordersOf(
   const found = await search(open);
   const orders = given.map((order) => ({ ...order, offsets: found.offsets.get(partitionKey(order)) ?? order.offsets }));
   return { orders, gaps: found.gaps };
+}
+
+/** The same offsets would name other records in a later topic of the same name. */
+async function adviceFor(client: ClusterClient, topics: readonly TopicMetadata[]): Promise<string> {
+  const present = await readTopicFacts(client, topics.map(({ name }) => name!)).catch(() => topicFacts(topics));
+  const [before, now] = [topicFacts(topics), present].map((facts) => facts.filter(({ isIdentity }) => isIdentity));
+  const changes = differences(before, now);
+  return `the erasure is not finished${
+    changes.length === 0 ? ": repeat it" : `, but ${changes.join("; ")}: look for the records again`
+  }`;
 }
 
 function withoutOffsets(order: EraseOrder): EraseOrder {

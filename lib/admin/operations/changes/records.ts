@@ -59,6 +59,8 @@ export async function planRecordDeletion(client: ClusterClient, params: RecordDe
       question: `Permanently delete records of ${counted(cuts.length, "partition")}?`,
       effects: cuts.map((cut) => `${partitionKey(cut)}: the records before offset ${cut.offset} are deleted`),
     },
+    effects: params.cuts.filter((cut) => !ends.has(cut))
+      .map((cut) => `${partitionKey(cut)} is unavailable: its records stay, and the deletion ends with an error.`),
     pinned: { cuts: pinned },
     basis: () => [
       ...topicFacts(topics),

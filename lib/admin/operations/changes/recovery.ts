@@ -21,6 +21,8 @@ import { configsOf, type Settings } from "./settings.ts";
 
 const LIFTED_RETENTION =
   "A retention limit that would delete the restored records immediately is set to -1, unless you set it yourself.";
+const LAST_RECORDS =
+  "A backup may lack what a topic got in its last second. If kaas topics deleted lists it, an undelete has all.";
 
 interface Recovery {
   readonly topic: string;
@@ -85,7 +87,7 @@ export async function planUndeletion(client: ClusterClient, params: Undeletion):
       !isTaken ? null : {
         question: `Replace ${newName}?`,
         effects: [`The present ${newName} is deleted.`],
-        estimate: { lines: dropped, count: drop?.count ?? 0, isCeiling: true },
+        estimate: { lines: dropped, count: drop?.amount().count ?? 0, isCeiling: true },
       },
       endangered.length === 0 ? null : {
         question: `Undelete ${topic} with settings that may delete its records?`,
@@ -111,7 +113,7 @@ export async function planUndeletion(client: ClusterClient, params: Undeletion):
       );
       const left = counted(result.leftGroupCount, "group");
       return {
-        result,
+        result: { ...result, dropped: drop?.amount() },
         lines: [
           `topic ${newName} is back with ${counted(result.partitions, "partition")}`,
           ...dropped,
@@ -172,6 +174,8 @@ export async function planCopy(
   const { topics } = await client.metadata(replaces || isOfLive ? [topic] : []);
   const replaced = topics.find(({ errorCode }) => replaces && errorCode === ErrorCode.NONE);
   const timeMs = params.isEarlier ? await earlierTopicMs(client, params) : params.timeMs ?? -1;
+  const isOfDeleted = params.isEarlier || ("url" in from && from.url === null && from.backup === null && timeMs < 0 &&
+    (await client.metadata([topic])).topics[0].errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
   const order = { topic, newName, timeMs, replaces: replaced !== undefined, configs: configsOf(params.settings) };
   const attempt = async (validateOnly: boolean, endOffsets?: Ends, progress?: Progress): Promise<Attempt> => {
     const options = { subject: `topic ${newName}`, conditions: conditionsOf(topics), progress };
@@ -181,7 +185,13 @@ export async function planCopy(
       const acceptsLosses = from.acceptsLosses || isDryRun;
       const report = await call(client, "RestoreTopic", { ...given, ...from, acceptsLosses }, options);
       const warnings = validateOnly ? [] : absentGroups(topic, groups, report.groups);
-      const notes = earlierTopicLines(params, report);
+      const [{ partitions }] = report.topics;
+      const fewer = `${topic} has ${counted(partitions, "partition")} in the backup, and loses its other ones.`;
+      const notes = [
+        ...earlierTopicLines(params, report),
+        ...isOfDeleted || (report.earlierTopicMs && params.isEarlier === undefined) ? [LAST_RECORDS] : [],
+        ...replaced && partitions < replaced.partitions.length ? [fewer] : [],
+      ];
       return { report, notes, lines: (notes) => backupLines(params, report, notes), warnings };
     }
     const report = await call(client, "CloneTopic", { ...given, ...from }, options);
@@ -211,7 +221,7 @@ export async function planCopy(
     loss: !drop || isDryRun ? null : {
       question: `Replace ${topic}?`,
       effects: [`The present ${topic} is deleted, and its groups go back to the restored offsets.`],
-      estimate: { lines: [drop.line()], count: drop.count, isCeiling: true },
+      estimate: { lines: [drop.line()], count: drop.amount().count, isCeiling: true },
     },
     effects: [
       ..."backup" in from && from.backup ? [`What was written after base backup ${from.backup} is left out.`] : [],
@@ -231,7 +241,11 @@ export async function planCopy(
       const done = isDryRun ? trial! : await attempt(false, endOffsets, progress);
       const dropped = drop ? [drop.line(done.report.kept)] : [];
       const notes = [...done.notes, ...schemaLines(schemas), ...dropped, ...obstacleLines(done.report)];
-      return { result: done.report, lines: done.lines(notes), warnings: [...done.warnings ?? [], ...endangered] };
+      return {
+        result: { ...done.report, dropped: drop?.amount(done.report.kept) },
+        lines: done.lines(notes),
+        warnings: [...done.warnings ?? [], ...endangered],
+      };
     },
   };
 }
@@ -239,7 +253,12 @@ export async function planCopy(
 /** Returns the last moment of the topic that had the name before. */
 async function earlierTopicMs(client: ClusterClient, { kind, topic, newName, from }: Copy): Promise<number> {
   const order = { url: null, backup: null, ...from, topic, newName, replaces: kind === "restore", validateOnly: true };
-  const { earlierTopicMs } = await call(client, "RestoreTopic", order, { subject: `topic ${newName}` });
+  const { earlierTopicMs } = await call(
+    client,
+    "RestoreTopic",
+    { ...order, searchesAll: true },
+    { subject: `topic ${newName}` },
+  );
   if (earlierTopicMs === null) throw new CommandFailure(`the backup has no earlier topic named ${topic}`);
   return earlierTopicMs;
 }

@@ -1,13 +1,13 @@
 /**
  * Puts a new topic in the place of a live one, for a restore or an undelete. `replacement_files.ts` has the state.
  *
- * 1. Reserve the name, and seal the former topic. A broker that has read the seal takes no record for that topic, and lets
- *    it join no transaction.
+ * 1. Reserve the name, and seal the former topic. A broker that has read the seal takes no record for that topic, lets it
+ *    join no transaction, and has its consumers wait for their offsets.
  * 2. Wait for an assignment that makes every later leader read the seal. Have all brokers read it, and compare the ends
  *    of their partitions with those that were confirmed.
  * 3. Abort the topic's open transactions.
- * 4. Delete the former topic, and publish the new one.
- * 5. Commit the groups' offsets, and free the name.
+ * 4. Delete the former topic, and publish the new one, which is sealed too.
+ * 5. Commit the groups' offsets, and only then lift the seal and free the name.
  *
  * The deletion decides. A replacement that stops before it is taken back, and one that stops after it is finished: by its
  * own broker, or by the controller if that broker's session has ended.
@@ -216,8 +216,8 @@ export class TopicReplacements implements Component {
     // Until now, the offsets under this name were those of the former topic.
     if (topic) await coordinatorCalls.restoreOffsets(topic, one.offsets, one.shareGroups);
     await topicStore.replacements.end(one);
-    if (discarded === null) return topic;
     await topics.announceSeal(name);
+    if (discarded === null) return topic;
     await topicStore.leftovers.removeTopic(discarded);
   }
 }

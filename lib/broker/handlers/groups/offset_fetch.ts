@@ -179,7 +179,12 @@ function fetchOffsets(
       sourceOf().offsets?.hasTopic(name) && access.sees("topic", name)
     );
     for (const name of names) unknown.add(name);
-    return names.length > 0 ? ErrorCode.COORDINATOR_LOAD_IN_PROGRESS : ErrorCode.NONE;
+    // A topic that replaces another gets its offsets after it has appeared. Without them, a consumer would skip records.
+    const isSealed = wanted?.some(({ name, topicId }) => {
+      const topic = hasIds ? topics.getById(topicId) : topics.get(name);
+      return topic?.isSealed && access.sees("topic", topic.name);
+    });
+    return names.length > 0 || isSealed ? ErrorCode.COORDINATOR_LOAD_IN_PROGRESS : ErrorCode.NONE;
   };
   const errorCode = access.check("Describe", "group", groupId) || groups.of(groupId).availability ||
     groups.of(groupId).fetchProblem(groupId, memberId, memberEpoch) || topicProblem();

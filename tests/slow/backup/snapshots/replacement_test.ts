@@ -161,6 +161,29 @@ Deno.test("After a death between the two renames, no producer creates the topic,
   assert.equal(second.internals.broker.topics.get("t")!.overrides.get("retention.ms"), -1);
 });
 
+Deno.test("The new topic takes no record and tells no group its offset until the offsets are restored", async () => {
+  await using world = await World.open(1);
+  await commit(world.wire, "g", 1);
+  await admin("snapshots create committed", world.wire);
+  const { topics } = world.nodes[0].internals.broker;
+  const formerId = topics.get("t").topicId;
+  const holding = world.nodes[0].holdAt(/^remove \S+\.sealed-/);
+  const restoring = world.restore({ snapshot: "committed" });
+  const release = await holding;
+  assert.notEqual(topics.get("t").topicId, formerId);
+  const request = { groupId: "g", topics: [{ name: "t", partitionIndexes: [0] }] };
+  const fetched = await new LooseClient(world.wire.client).call("OffsetFetch", request, 7);
+  const produced = await world.wire.produce("t", batchOf(["early"]));
+  release();
+  assert.deepEqual(
+    [fetched.errorCode, produced.errorCode],
+    [ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, ErrorCode.NOT_LEADER_OR_FOLLOWER],
+  );
+  assert.equal((await restoring).errorMessage, null);
+  assert.equal(await commitOf(world.wire, "g"), "1 map");
+  assert.equal((await world.wire.produce("t", batchOf(["late"]))).errorCode, ErrorCode.NONE);
+});
+
 Deno.test("After a death before the deletion, another broker takes the replacement back", async () => {
   await using world = await World.open(2);
   const holding = world.nodes[0].holdAt(DELETION);

@@ -26,7 +26,14 @@ export function Field({ label, set, type, ...rest }: FieldProps) {
     if (type === "number") field.setCustomValidity(/[.,]/.test(field.value) ? "Leave out the point or comma." : "");
     set?.(field.value);
   };
-  const shared = { id, onInput, spellcheck: false, autocomplete: "off", ...rest };
+  const shared = {
+    id,
+    onInput,
+    ...type === "datetime-local" && { step: 1 },
+    spellcheck: false,
+    autocomplete: "off",
+    ...rest,
+  };
   return (
     <div class="field">
       <label for={id}>{label}</label>

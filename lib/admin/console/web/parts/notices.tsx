@@ -64,11 +64,12 @@ export function NoticeCard({ title, subject, outcome, dismiss }: Notice & { dism
 function OutcomeLines({ lines, receiptName }: Outcome) {
   const [firstPage] = useState(location.hash);
   if (lines.length <= UNFOLDED_LINES) return <Lines lines={lines} />;
+  const summary = lines.find((line) => line !== "" && !isRow(line));
   return (
     <details open={receiptName !== undefined && location.hash === firstPage}>
-      <summary>{withLocalTimes(lines.find((line) => line !== "" && !isRow(line)) ?? "Details")}</summary>
+      <summary>{withLocalTimes(summary ?? "Details")}</summary>
       <div class="stack">
-        <Lines lines={lines} />
+        <Lines lines={lines.filter((line) => line !== summary)} />
       </div>
     </details>
   );
