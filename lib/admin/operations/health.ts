@@ -9,6 +9,7 @@ import { type BrokerRow, brokerRows, stateOfBroker } from "../../cluster/members
 import { brokerIdOf } from "../../cluster/membership/worker_ids.ts";
 import { BrokerRefusal, isDenial } from "../../network/client/broker_refusal.ts";
 import type { ClusterClient, TopicMetadata } from "../../network/client/cluster_client.ts";
+import { UnsupportedApi } from "../../network/client/connection.ts";
 import type { Input, Output } from "../../operations/table.ts";
 import { call, OtherRelease } from "./call.ts";
 import { servedBrokers } from "./served_cluster.ts";
@@ -116,11 +117,11 @@ export async function clusterHealth(client: ClusterClient) {
   const { topics, controllerId } = metadata;
   const nodes = await servedBrokers(client);
   const up = nodes.filter(({ state }) => state === "up");
-  // During a rolling upgrade, a broker of the other release serves clients, but tells nothing.
+  // During a rolling upgrade, a broker of the other release serves clients, but tells nothing. So does Apache Kafka.
   const others = new Map<number, string>();
   const ask = (nodeId: number) =>
     describeHealth(client, nodeId).catch((error) => {
-      if (error instanceof OtherRelease) others.set(nodeId, error.message);
+      if (error instanceof OtherRelease || error instanceof UnsupportedApi) others.set(nodeId, error.message);
       throw error;
     });
   const answers = await Promise.all(up.map(({ nodeId }) => nullIfUnreachable(ask(nodeId))));
