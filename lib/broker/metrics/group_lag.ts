@@ -12,7 +12,12 @@ import type { BrokerConfig } from "../../config/broker_config.ts";
 import { belongsTo } from "../../coordinator/groups/offsets.ts";
 import type { BrokerConnections } from "../../network/client/broker_connections.ts";
 import { partitionKey } from "../../partition_state.ts";
-import { BEYOND_THE_END, describeLagRequest, describeLagResponse, MAX_LAG_POSITIONS } from "../../protocol/messages/describe_lag.ts";
+import {
+  BEYOND_THE_END,
+  describeLagRequest,
+  describeLagResponse,
+  MAX_LAG_POSITIONS,
+} from "../../protocol/messages/describe_lag.ts";
 import type { Cluster } from "../partitions/leadership/cluster_view.ts";
 import type { GroupCoordinators } from "../shards/group_coordinators.ts";
 import { fetchShareStatuses, partitionsOfTopics } from "../shares/share_offsets.ts";
