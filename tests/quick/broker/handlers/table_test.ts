@@ -18,10 +18,10 @@ Deno.test("Each handler's request and response have the same API key and version
   }
 });
 
-Deno.test("Describe, List, Fetch and Metadata handlers set largeReplies, with four known exceptions", () => {
+Deno.test("Describe, List, Fetch, Metadata and Operation handlers set largeReplies, with three known exceptions", () => {
   const names = handlers.filter(({ largeReplies }) => !largeReplies).map(({ request }) => request.name);
   assert.deepEqual(
-    names.filter((name) => /Describe|List|Fetch|Metadata/.test(name)),
-    ["ListOffsetsRequest", "DescribeClusterRequest", "DescribeStatusRequest", "DescribeLagRequest"],
+    names.filter((name) => /Describe|List|Fetch|Metadata|Operation/.test(name)),
+    ["ListOffsetsRequest", "DescribeClusterRequest", "DescribeLagRequest"],
   );
 });
