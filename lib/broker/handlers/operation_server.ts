@@ -31,6 +31,8 @@ import type { Broker } from "./shared/served_broker.ts";
 type Request = ValueOf<typeof operationRequest>;
 
 const MAX_JOBS_PER_USER = 4;
+/** Erasures wait for the rate of compaction, so more of them are pending at once, and must not keep other jobs out. */
+const MAX_ERASURES_PER_USER = 32;
 /** An element of a request is at most an object with a few fields. */
 const VALUES_PER_ELEMENT = 4;
 /** Enough for the offsets of the largest erasure. */
@@ -39,6 +41,7 @@ const MAX_BODY_BYTES = 32 << 20;
 export class OperationServer {
   readonly #handlers: Handlers;
   readonly #jobs: Jobs;
+  readonly #erasures: Jobs;
   readonly #elementLimit: (context: RequestContext) => number;
   readonly #bodies = new Map<Declaration, ReturnType<typeof bodySchema>>();
 
@@ -55,6 +58,7 @@ export class OperationServer {
       CallRegistry: callRegistry(broker),
     };
     this.#jobs = new Jobs(broker.clock, MAX_JOBS_PER_USER);
+    this.#erasures = new Jobs(broker.clock, MAX_ERASURES_PER_USER);
     this.#elementLimit = elementLimit(broker);
   }
 
@@ -71,7 +75,8 @@ export class OperationServer {
     const { confirmations } = this.broker;
     const owner = context.principal.name;
     const id = request.id + request.name;
-    if (this.#jobs.has(owner, id)) return await this.#jobs.stateOf(owner, id);
+    const jobs = ["EraseRecords", "FinishErasure"].includes(request.name) ? this.#erasures : this.#jobs;
+    if (jobs.has(owner, id)) return await jobs.stateOf(owner, id);
     const { operation, handler, input, conditions } = this.#parse(request, context, access);
     const needs = operation.needs(input);
     for (const need of needs) requireNeed(access, need);
@@ -97,8 +102,8 @@ export class OperationServer {
     const changes = destroyed || operation.changes?.(input);
     if (!changes && !operation.isLong) return { progress: "", outcome: await run(() => {}) };
     const job = changes ? (progress: Progress) => confirmations.once(owner, id, conditions, () => run(progress)) : run;
-    const refusal = this.#jobs.start(owner, id, job);
-    return refusal === null ? await this.#jobs.stateOf(owner, id) : { progress: "", outcome: refusal };
+    const refusal = jobs.start(owner, id, job);
+    return refusal === null ? await jobs.stateOf(owner, id) : { progress: "", outcome: refusal };
   }
 
   /** An unknown field is refused, since it may be what makes a request harmless. @throws {KafkaError} */

@@ -14,6 +14,7 @@ import { createHash } from "node:crypto";
 import * as z from "zod";
 import { expiryMs, finishesWithin, sleep } from "../../base/clock.ts";
 import { ErrorCode, KafkaError, refuse } from "../../base/errors.ts";
+import { isInternalTopic } from "../../cluster/topics/topic_name.ts";
 import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import type { Condition } from "../../operations/declaration.ts";
@@ -91,6 +92,8 @@ export class Confirmations {
   /** Checks conditions against what this broker knows, which is current under the change lock. @throws {KafkaError} */
   require(conditions: readonly Condition[]): void {
     const changes = conditions.flatMap(({ name, topicId, partitionCount }) => {
+      // An internal topic is never replaced, and is not in the registry.
+      if (isInternalTopic(name)) return [];
       const topic = this.options.topics.get(name);
       if (topicId !== (topic?.topicId ?? null)) return identityChange(`topic ${name}`, topicId, topic?.topicId ?? null);
       return partitionCount === undefined || partitionCount === topic?.partitionCount
