@@ -122,9 +122,11 @@ Deno.test("kaas groups sees that an offset does not move, even if its commit is 
   assert.deepEqual(await listed(), [["done", 0, "caught up"], ["poisoned", 7, "behind"], ["slow", 7, "behind"]]);
   skewMs = 2 * MINUTE_MS;
   await commitAll({ done: 10, poisoned: 3, slow: 4 });
-  assert.deepEqual(await listed(), [["done", 0, "caught up"], ["poisoned", 7, "stopped"], ["slow", 6, "behind"]]);
+  assert.deepEqual(await listed(), [["done", 0, "caught up"], ["poisoned", 7, "stuck"], ["slow", 6, "behind"]]);
   const [{ offsets: [{ stillSeconds, lagSeconds }] }] = await admin("groups describe poisoned", wire);
   assert.ok(stillSeconds >= 120 && lagSeconds >= 120);
+  skewMs += MINUTE_MS;
+  assert.deepEqual((await listed())[1], ["poisoned", 7, "stopped"]);
 });
 
 Deno.test("kaas topics and kaas groups give sizes and lag without opening a partition", async () => {

@@ -4,6 +4,7 @@
  */
 
 import assert from "node:assert/strict";
+import { isDeepStrictEqual } from "node:util";
 import type { StoredTopic } from "../../../../lib/cluster/topics/topic_files.ts";
 import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { LockingTopicStore } from "../../../support/brokers/cluster_state.ts";
@@ -134,15 +135,11 @@ async function crashAt({ before, after, run }: Operation, point: number, seed: n
 
 /** Partitions are added one by one: any number of the new ones may be there. */
 function isOneOf(left: StoredTopic | null, states: readonly (StoredTopic | null)[]): boolean {
-  const plain = (topic: StoredTopic | null) => JSON.stringify(topic && { ...topic, partitions: [] });
+  const plain = (topic: StoredTopic | null) => topic && { ...topic, partitions: [] };
   const [before, after] = states.map((topic) => new Set(topic?.partitions));
-  if (!states.some((state) => plain(state) === plain(left))) return false;
-  if (left === null || states.includes(null)) return states.some((state) => sameTopic(state, left));
+  if (!states.some((state) => isDeepStrictEqual(plain(state), plain(left)))) return false;
+  if (left === null || states.includes(null)) return states.some((state) => isDeepStrictEqual(state, left));
   return left.partitions.every((p) => after.has(p)) && [...before].every((p) => left.partitions.includes(p));
-}
-
-function sameTopic(a: StoredTopic | null, b: StoredTopic | null): boolean {
-  return JSON.stringify(a) === JSON.stringify(b);
 }
 
 for (const [name, operation] of Object.entries(operations)) {
