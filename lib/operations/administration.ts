@@ -108,6 +108,7 @@ export const administration = {
     // The answer shows which offsets have records, and which of them share a key.
     needs: ({ topic, offsets }) => [onTopic("Delete", topic), ...offsets.length > 0 ? [onTopic("Read", topic)] : []],
     isLong: true,
+    isErasure: true,
     destroys: ({ topic, offsets, validateOnly }) =>
       offsets.length > 0 && !validateOnly && { what: `records of ${topic}`, topic },
   }),
@@ -118,6 +119,7 @@ export const administration = {
     output: z.null(),
     needs: ({ topic }) => [onTopic("Delete", topic)],
     isLong: true,
+    isErasure: true,
   }),
 
   /** Carries a call of the schema registry's REST API, whose owner checks the caller's rights. The path has the query. */

@@ -29,6 +29,8 @@ export interface Declaration<In extends z.ZodRawShape = z.ZodRawShape, Out exten
   needs(input: z.output<z.ZodObject<In>>): readonly Need[];
   /** Whether it may take longer than a client waits for a response. It then runs as a job, as every change does. */
   readonly isLong?: true;
+  /** Whether its jobs count among a user's erasures, which have their own bound. */
+  readonly isErasure?: true;
   /** Whether this input changes the cluster. The broker then checks the conditions, and keeps the outcome. */
   changes?(input: z.output<z.ZodObject<In>>): boolean;
   /** Implies a change. Only a plan that has asked may send it. */

@@ -75,9 +75,10 @@ export class OperationServer {
     const { confirmations } = this.broker;
     const owner = context.principal.name;
     const id = request.id + request.name;
-    const jobs = ["EraseRecords", "FinishErasure"].includes(request.name) ? this.#erasures : this.#jobs;
+    const operation = declarationOf(request.name);
+    const jobs = operation.isErasure ? this.#erasures : this.#jobs;
     if (jobs.has(owner, id)) return await jobs.stateOf(owner, id);
-    const { operation, handler, input, conditions } = this.#parse(request, context, access);
+    const { handler, input, conditions } = this.#parse(operation, request, context, access);
     const needs = operation.needs(input);
     for (const need of needs) requireNeed(access, need);
     // A condition on any other topic would tell whether that exists.
@@ -107,9 +108,7 @@ export class OperationServer {
   }
 
   /** An unknown field is refused, since it may be what makes a request harmless. @throws {KafkaError} */
-  #parse({ name, body }: Request, context: RequestContext, access: Access) {
-    if (!Object.hasOwn(operations, name)) throw new KafkaError(ErrorCode.UNSUPPORTED_VERSION, "no such operation");
-    const operation = operations[name as OperationName] as unknown as Declaration;
+  #parse(operation: Declaration, { name, body }: Request, context: RequestContext, access: Access) {
     // An erasure comes in one request, since each request rewrites segments. Its elements are mere numbers.
     const offsets = name === "EraseRecords" && access.holdsOnAnyTopic("Delete") ? MAX_ERASED_RECORDS : 0;
     if (body.length > MAX_BODY_BYTES || valueCount(body) > VALUES_PER_ELEMENT * this.#elementLimit(context) + offsets) {
@@ -119,12 +118,18 @@ export class OperationServer {
     if (!this.#bodies.has(operation)) this.#bodies.set(operation, bodySchema(operation));
     try {
       const parsed = this.#bodies.get(operation)!.parse(JSON.parse(new TextDecoder().decode(body)));
-      return { operation, handler: this.#handlers[name as OperationName] as Handlers["ListSnapshots"], ...parsed };
+      return { handler: this.#handlers[name as OperationName] as Handlers["ListSnapshots"], ...parsed };
     } catch (error) {
       const [{ path = [], message = "it is not JSON" } = {}] = error instanceof z.ZodError ? error.issues : [];
       throw new KafkaError(ErrorCode.UNSUPPORTED_VERSION, `${path.join(".")}: ${message}`.slice(0, 200));
     }
   }
+}
+
+/** @throws {KafkaError} */
+function declarationOf(name: string): Declaration {
+  if (!Object.hasOwn(operations, name)) throw new KafkaError(ErrorCode.UNSUPPORTED_VERSION, "no such operation");
+  return operations[name as OperationName] as unknown as Declaration;
 }
 
 function bodySchema({ input }: Declaration) {

@@ -19,7 +19,7 @@ import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import type { Condition } from "../../operations/declaration.ts";
 import { identityChange, noLongerAsShown, valueChange } from "../../operations/differences.ts";
-import { DiskError, ignoreDiskError } from "../../volume/disk/disk.ts";
+import { ignoreDiskError, ignoreNoSpace } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
 import { clusterPath } from "../../volume/layout.ts";
@@ -144,8 +144,4 @@ export class Confirmations {
   #isRunning(path: string, claim: Claim): boolean {
     return claim.nodeId === this.options.nodeId ? this.#running.has(path) : hasSession(this.options.cluster, claim);
   }
-}
-
-function ignoreNoSpace(error: unknown): void {
-  if (!(error instanceof DiskError && error.kind === "no-space")) throw error;
 }

@@ -3,7 +3,7 @@
 import { settleAll } from "../../base/async/settle_all.ts";
 import type { Clock, Random } from "../../base/clock.ts";
 import { folderOf } from "../../volume/disk/atomic_replace.ts";
-import { type Disk, DiskError, ignoreDiskError } from "../../volume/disk/disk.ts";
+import { type Disk, DiskError, ignoreDiskError, ignoreNoSpace } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { DELETED_FOLDER } from "../../volume/layout.ts";
@@ -72,9 +72,7 @@ export class TopicDeletion {
       // A deletion must also work on a full volume. Without a tombstone, offsets remain until they expire.
       await this.recordDeletion(topic).catch(ignoreDiskError);
       if ("partitionCount" in topic && this.options.deleted.retentionMs > 0) {
-        await settleAll([this.options.deleted.record(folder, topic), fence.syncClaim()]).catch((error) => {
-          if (!(error instanceof DiskError && error.kind === "no-space")) throw error;
-        });
+        await settleAll([this.options.deleted.record(folder, topic), fence.syncClaim()]).catch(ignoreNoSpace);
       }
       await this.#moveAside(fence, topic, isClosed).catch(async (error) => {
         if (!(error instanceof DiskError && error.kind === "permission")) throw error;

@@ -189,6 +189,11 @@ export function ignoreDiskError(error: unknown): void {
   if (!(error instanceof DiskError)) throw error;
 }
 
+/** A `catch` handler for a write that a full volume may go without. Rethrows every other error. */
+export function ignoreNoSpace(error: unknown): void {
+  if (!(error instanceof DiskError && error.kind === "no-space")) throw error;
+}
+
 /** A `catch` handler for a file or folder that may be missing. Rethrows every other error. */
 export function ignoreNotFound(error: unknown): void {
   if (!(error instanceof DiskError) || error.kind !== "not-found") throw error;
